@@ -78,6 +78,58 @@ class DurationReader {
   absl::Status status_;
 };
 
+// For both AcquireRequest and AcquireAllRequest. The caller sets the mode and the limit.
+template <typename Request>
+absl::Status ReadAcquireFields(const Request& request, engine::AcquireFields& to) {
+  const absl::StatusOr<engine::Reentry> reentry = FromMessage(request.reentry());
+  if (!reentry.ok()) return reentry.status();
+  const absl::StatusOr<engine::Ordering> ordering = FromMessage(request.ordering());
+  if (!ordering.ok()) return ordering.status();
+  DurationReader durations;
+  auto& [mode, limit, min_hold, note] = to.terms();
+  to.owner = request.owner();
+  to.session_id = request.session_id();
+  to.reentry = *reentry;
+  to.lease = durations.Optional(request.has_lease(), request.lease(), "lease");
+  to.wait = durations.OrZero(request.has_wait(), request.wait(), "wait");
+  to.max_hold = durations.Optional(request.has_max_hold(), request.max_hold(), "max_hold");
+  min_hold = durations.OrZero(request.has_min_hold(), request.min_hold(), "min_hold");
+  to.feed = durations.OrZero(request.has_feed(), request.feed(), "feed");
+  to.ordering = *ordering;
+  note = request.note();
+  to.traceparent = request.traceparent();
+  to.command_id = request.command_id();
+  return durations.status();
+}
+
+// An invalid duration is left in `durations`.
+absl::Status ReadKnownHold(const v1::KnownHold& hold, const SharedText& ns,
+                           DurationReader& durations, engine::KnownHold& to) {
+  const absl::StatusOr<Mode> known_mode = FromMessage(hold.mode());
+  if (!known_mode.ok()) return known_mode.status();
+  auto& [mode, limit, min_hold, note] = to.terms();
+  mode = *known_mode;
+  limit = hold.limit();
+  to.name = NameOf(hold, ns);
+  to.owner = hold.owner();
+  to.hold_id = hold.hold_id();
+  to.feed = durations.OrZero(hold.has_feed(), hold.feed(), "resume.holds.feed");
+  to.lease = durations.Optional(hold.has_lease(), hold.lease(), "resume.holds.lease");
+  to.count = hold.count();
+  if (!hold.has_valid()) return absl::OkStatus();
+  const v1::ValidGrant& valid = hold.valid();
+  const std::optional<absl::Duration> max_hold =
+      durations.Optional(valid.has_max_hold_remaining(), valid.max_hold_remaining(),
+                         "resume.holds.valid.max_hold_remaining");
+  min_hold = durations.OrZero(valid.has_min_hold_remaining(), valid.min_hold_remaining(),
+                              "resume.holds.valid.min_hold_remaining");
+  note = valid.note();
+  to.valid = engine::ValidGrant{
+      valid.fencing_token(), max_hold.value_or(absl::InfiniteDuration()),
+      durations.OrZero(valid.has_held_for(), valid.held_for(), "resume.holds.valid.held_for")};
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 SharedText NamespaceOr(const std::string& given, const SharedText& ns) {
@@ -136,28 +188,8 @@ absl::StatusOr<engine::OpenSession> ToOpenSession(v1::SessionOpen&& open, engine
   // Such a resume has a grace only for daemons that do not know the feature.
   if (command.detachable && command.resume) command.reconnect_grace = absl::ZeroDuration();
   for (const v1::KnownHold& hold : open.resume().holds()) {
-    const absl::StatusOr<Mode> mode = FromMessage(hold.mode());
-    if (!mode.ok()) return mode.status();
-    command.known.push_back(
-        {.name = {NamespaceOr(hold.namespace_(), ns), hold.key()},
-         .owner = hold.owner(),
-         .hold_id = hold.hold_id(),
-         .mode = *mode,
-         .limit = hold.limit(),
-         .feed = durations.OrZero(hold.has_feed(), hold.feed(), "resume.holds.feed"),
-         .lease = durations.Optional(hold.has_lease(), hold.lease(), "resume.holds.lease"),
-         .count = hold.count()});
-    if (!hold.has_valid()) continue;
-    const v1::ValidGrant& valid = hold.valid();
-    const std::optional<absl::Duration> max_hold =
-        durations.Optional(valid.has_max_hold_remaining(), valid.max_hold_remaining(),
-                           "resume.holds.valid.max_hold_remaining");
-    command.known.back().valid = engine::ValidGrant{
-        valid.fencing_token(), max_hold.value_or(absl::InfiniteDuration()),
-        durations.OrZero(valid.has_min_hold_remaining(), valid.min_hold_remaining(),
-                         "resume.holds.valid.min_hold_remaining"),
-        valid.note(),
-        durations.OrZero(valid.has_held_for(), valid.held_for(), "resume.holds.valid.held_for")};
+    const absl::Status read = ReadKnownHold(hold, ns, durations, command.known.emplace_back());
+    if (!read.ok()) return read;
   }
   if (!durations.status().ok()) return durations.status();
   return command;
@@ -167,60 +199,25 @@ absl::StatusOr<engine::Acquire> ToAcquire(v1::AcquireRequest&& request, engine::
                                           const SharedText& ns) {
   const absl::StatusOr<Mode> mode = FromMessage(request.mode());
   if (!mode.ok()) return mode.status();
-  const absl::StatusOr<engine::Reentry> reentry = FromMessage(request.reentry());
-  if (!reentry.ok()) return reentry.status();
-  const absl::StatusOr<engine::Ordering> ordering = FromMessage(request.ordering());
-  if (!ordering.ok()) return ordering.status();
+  engine::Acquire command;
+  if (absl::Status read = ReadAcquireFields(request, command); !read.ok()) return read;
+  command.head = std::move(head);
+  command.name = NameOf(request, ns);
+  command.mode = *mode;
+  command.limit = request.limit();
   DurationReader durations;
-  engine::Acquire command{
-      .head = std::move(head),
-      .name = NameOf(request, ns),
-      .owner = request.owner(),
-      .session_id = request.session_id(),
-      .mode = *mode,
-      .limit = request.limit(),
-      .reentry = *reentry,
-      .lease = durations.Optional(request.has_lease(), request.lease(), "lease"),
-      .wait = durations.OrZero(request.has_wait(), request.wait(), "wait"),
-      .max_hold = durations.Optional(request.has_max_hold(), request.max_hold(), "max_hold"),
-      .min_hold = durations.OrZero(request.has_min_hold(), request.min_hold(), "min_hold"),
-      .feed = durations.OrZero(request.has_feed(), request.feed(), "feed"),
-      .ordering = *ordering,
-      .note = request.note(),
-      .traceparent = request.traceparent(),
-      .command_id = request.command_id(),
-      .waited_before =
-          durations.OrZero(request.has_waited_before(), request.waited_before(), "waited_before"),
-  };
+  command.waited_before =
+      durations.OrZero(request.has_waited_before(), request.waited_before(), "waited_before");
   if (!durations.status().ok()) return durations.status();
   return command;
 }
 
 absl::StatusOr<engine::AcquireAll> ToAcquireAll(v1::AcquireAllRequest&& request,
                                                 engine::CommandHead head, const SharedText& ns) {
-  const absl::StatusOr<engine::Reentry> reentry = FromMessage(request.reentry());
-  if (!reentry.ok()) return reentry.status();
-  const absl::StatusOr<engine::Ordering> ordering = FromMessage(request.ordering());
-  if (!ordering.ok()) return ordering.status();
-  DurationReader durations;
-  engine::AcquireAll command{
-      .head = std::move(head),
-      .ns = NamespaceOr(request.namespace_(), ns),
-      .keys = {},
-      .owner = request.owner(),
-      .session_id = request.session_id(),
-      .reentry = *reentry,
-      .lease = durations.Optional(request.has_lease(), request.lease(), "lease"),
-      .wait = durations.OrZero(request.has_wait(), request.wait(), "wait"),
-      .max_hold = durations.Optional(request.has_max_hold(), request.max_hold(), "max_hold"),
-      .min_hold = durations.OrZero(request.has_min_hold(), request.min_hold(), "min_hold"),
-      .feed = durations.OrZero(request.has_feed(), request.feed(), "feed"),
-      .ordering = *ordering,
-      .note = request.note(),
-      .traceparent = request.traceparent(),
-      .command_id = request.command_id(),
-  };
-  if (!durations.status().ok()) return durations.status();
+  engine::AcquireAll command;
+  if (absl::Status read = ReadAcquireFields(request, command); !read.ok()) return read;
+  command.head = std::move(head);
+  command.ns = NamespaceOr(request.namespace_(), ns);
   for (const v1::KeyAndMode& key : request.keys()) {
     const absl::StatusOr<Mode> mode = FromMessage(key.mode());
     if (!mode.ok()) return mode.status();

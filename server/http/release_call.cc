@@ -76,13 +76,12 @@ class ReleaseCall final : public HttpCall {
     open.session_id = target_.session_id;
     open.resume = true;
     open.earlier_epoch = session.secret.epoch;
-    open.known.push_back({.name = key(),
-                          .owner = handle_.name.owner,
-                          .hold_id = target_.hold_id,
-                          .mode = session.mode,
-                          .limit = session.limit,
-                          .feed = {},
-                          .count = 1});
+    engine::KnownHold& known = open.known.emplace_back();
+    known.terms() = {.mode = session.mode, .limit = session.limit};
+    known.name = key();
+    known.owner = handle_.name.owner;
+    known.hold_id = target_.hold_id;
+    known.count = 1;
     OpenChannel(std::move(open));
   }
 

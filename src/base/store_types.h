@@ -21,6 +21,7 @@
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
+#include "src/base/hold_terms.h"
 #include "src/base/key_news.h"
 #include "src/base/names.h"
 
@@ -133,22 +134,18 @@ struct Reclaim {
 
 // A request whose successful response is a grant. `operation` says what the store does for it. The
 // terms apply to a new hold, except that the mode and the limit also decide a re-entry.
-struct AcquireOp {
+struct AcquireOp : HoldTerms {
   using Operation = std::variant<operation::Acquire, operation::Probe, operation::Replay,
                                  operation::TakeOver, operation::Reclaim>;
 
   HoldRef hold;  // hold.hold_id: the id of a new hold
   Operation operation;
-  Mode mode = Mode::kExclusive;
-  uint32_t limit = 0;  // PERMIT: how many owners may hold at once; else 0
   absl::Duration lease;
   absl::Duration max_hold = absl::InfiniteDuration();  // of a new hold
-  absl::Duration min_hold;                             // of a new hold
   // How long the key stays blocked if the hold expires or is released with kAll.
   absl::Duration release_delay;
-  SharedText note;
   SharedText op_id;
-  // Of a new hold that restores or copies an older one: its age, which the new hold continues.
+  // The age of a hold that this request restores or copies. The new hold continues it.
   absl::Duration held_for;
 
   // Null if it is another operation.

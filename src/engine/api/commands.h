@@ -48,23 +48,19 @@ struct CommandHead {
   SharedText credential = {};
 };
 
-// As v1::ValidGrant.
+// The client's statement that a hold is still valid, as v1::ValidGrant.
 struct ValidGrant {
   int64_t token = 0;  // 0: the hold cannot be reclaimed
   absl::Duration max_hold_remaining = absl::InfiniteDuration();
-  absl::Duration min_hold_remaining = {};
-  SharedText note = {};
   absl::Duration held_for = {};
 };
 
-// A hold that the client names in a resume, as its request and its grant described it.
-struct KnownHold {
+// A hold that the client names in a resume. Without `valid`, its terms are only the mode and limit.
+struct KnownHold : HoldTerms {
   KeyName name;
   SharedText owner;
   SharedText hold_id;
-  Mode mode = Mode::kExclusive;
-  uint32_t limit = 0;
-  absl::Duration feed;
+  absl::Duration feed = {};
   std::optional<absl::Duration> lease = std::nullopt;
   uint32_t count = 0;  // 0: unknown
   std::optional<ValidGrant> valid = std::nullopt;
@@ -124,26 +120,26 @@ struct Probe {
 enum class Reentry { kAllow, kRefuse };
 enum class Ordering { kDefault, kFifo, kBarging };
 
-struct Acquire {
+// The fields that Acquire and AcquireAll share.
+struct AcquireFields : HoldTerms {
   CommandHead head;
-  KeyName name;
   SharedText owner;
   SharedText session_id;
-  Mode mode = Mode::kExclusive;
-  uint32_t limit = 0;
   Reentry reentry = Reentry::kAllow;
   std::optional<absl::Duration> lease;
   absl::Duration wait;
   std::optional<absl::Duration> max_hold;  // explicit 0: no limit
-  absl::Duration min_hold;
   absl::Duration feed;
   Ordering ordering = Ordering::kDefault;
-  SharedText note;
   SharedText traceparent;
   SharedText command_id;
-  // on earlier streams; it counts for the position in the wait queue
-  absl::Duration waited_before = {};
   ClientPtr client = nullptr;  // only without a session
+};
+
+// The response is Grant or NotAcquired.
+struct Acquire : AcquireFields {
+  KeyName name;
+  absl::Duration waited_before = {};  // on earlier streams; it counts for the queue position
 
   BootTime came() const { return head.received - waited_before; }
 };
@@ -154,46 +150,19 @@ struct KeyAndMode {
   uint32_t limit = 0;
 };
 
-// The response is AllGranted or NoneGranted.
-struct AcquireAll {
-  CommandHead head;
+// The response is AllGranted or NoneGranted. Each key replaces the inherited mode and limit.
+struct AcquireAll : AcquireFields {
   SharedText ns;
   std::vector<KeyAndMode> keys;
-  SharedText owner;
-  SharedText session_id;
-  Reentry reentry = Reentry::kAllow;
-  std::optional<absl::Duration> lease;
-  absl::Duration wait;
-  std::optional<absl::Duration> max_hold;  // explicit 0: no limit
-  absl::Duration min_hold;
-  absl::Duration feed;
-  Ordering ordering = Ordering::kDefault;
-  SharedText note;
-  SharedText traceparent;
-  SharedText command_id;
-  ClientPtr client = nullptr;  // only without a session
 };
 
 // The acquire of `command.keys[asked]`.
 inline Acquire MemberCommand(const AcquireAll& command, size_t asked) {
   const KeyAndMode& key = command.keys[asked];
-  return Acquire{.head = command.head,
-                 .name = {command.ns, key.key},
-                 .owner = command.owner,
-                 .session_id = command.session_id,
-                 .mode = key.mode,
-                 .limit = key.limit,
-                 .reentry = command.reentry,
-                 .lease = command.lease,
-                 .wait = command.wait,
-                 .max_hold = command.max_hold,
-                 .min_hold = command.min_hold,
-                 .feed = command.feed,
-                 .ordering = command.ordering,
-                 .note = command.note,
-                 .traceparent = command.traceparent,
-                 .command_id = command.command_id,
-                 .client = command.client};
+  Acquire member{command, {command.ns, key.key}};
+  member.mode = key.mode;
+  member.limit = key.limit;
+  return member;
 }
 
 struct Renew {

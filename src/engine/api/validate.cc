@@ -132,8 +132,10 @@ absl::Status CheckRestorable(const KnownHold& hold) {
                 absl::StrCat("resume.holds.count must be at most ", limits::kMaxHoldCount));
   }
   if (!hold.valid.has_value()) return absl::OkStatus();
-  return FirstOf({CheckMode(hold.mode, hold.limit),
-                  CheckText(hold.valid->note, "resume.holds.valid.note", limits::kMaxNoteBytes)});
+  // Resumes limits the minimum hold instead, because an error would cost the session.
+  const auto& [mode, limit, min_hold, note] = hold.terms();
+  return FirstOf(
+      {CheckMode(mode, limit), CheckText(note, "resume.holds.valid.note", limits::kMaxNoteBytes)});
 }
 
 }  // namespace
@@ -178,12 +180,13 @@ absl::Status Validate(const Acquire& command, bool on_stream, const EngineOption
     valid = CheckId(command.session_id, "session_id", limits::kMaxSessionIdBytes);
   }
   if (valid.ok()) valid = CheckTimes(command, options);
-  if (valid.ok()) valid = CheckText(command.note, "note", limits::kMaxNoteBytes);
+  const auto& [mode, limit, min_hold, note] = command.terms();  // CheckTimes has min_hold
+  if (valid.ok()) valid = CheckText(note, "note", limits::kMaxNoteBytes);
   if (valid.ok()) {
     valid = CheckText(command.traceparent, "traceparent", limits::kMaxTraceparentBytes);
   }
   if (valid.ok()) valid = CheckCommandId(command, on_stream);
-  return valid.ok() ? CheckMode(command.mode, command.limit) : valid;
+  return valid.ok() ? CheckMode(mode, limit) : valid;
 }
 
 absl::Status Validate(const AcquireAll& command, bool on_stream, const EngineOptions& options) {

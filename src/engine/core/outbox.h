@@ -127,6 +127,13 @@ struct ForRenewal {
 // Asks whether the store has the hold, and changes no count or lease: Granted or HoldGone.
 AcquireOp ReadHoldOp(HoldRef hold);
 
+// Sets the terms of a request that may create a hold, and the release delay of its key. `op.hold`
+// must be set.
+inline void FillTerms(const HoldTerms& terms, const EngineOptions& options, AcquireOp& op) {
+  op.terms() = terms;
+  op.release_delay = options.ReleaseDelayOf(op.hold.name);
+}
+
 class Outbox {
  public:
   Outbox(const Environment* env, Agenda* agenda) : env_(*env), agenda_(*agenda) {}

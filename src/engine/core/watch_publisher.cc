@@ -16,7 +16,7 @@ KeyNews EventOf(KeyNews::Kind kind, const Hold& hold) {
   event.session = hold.session->session_id;
   event.mode = hold.mode;
   event.token = hold.token;
-  event.note = hold.details->note;
+  event.note = hold.details->terms.note;
   return event;
 }
 

@@ -51,15 +51,12 @@ void MoveLeaseEnd(Hold& hold, BootTime lease_end, const Environment& env) {
 // For a new hold. `sent` is when its successful attempt went to the store.
 void SetTerms(const HoldRequest& request, BootTime sent, absl::Duration max_hold, Hold* hold) {
   const BootTime max_hold_end = sent + max_hold;
-  const bool has_min_hold = request.min_hold > absl::ZeroDuration();
-  const bool has_some =
-      request.limit > 0 || !request.note.empty() || has_min_hold || !max_hold_end.is_infinite();
-  if (!has_some) return;
+  const HoldTerms& terms = request.terms;
+  if (max_hold_end.is_infinite() && terms == HoldTerms{.mode = terms.mode}) return;
   HoldDetails& details = hold->details.Mutable();
-  details.limit = request.limit;
-  details.note = request.note;
-  if (has_min_hold) {
-    details.min_hold_end = sent + request.min_hold;
+  details.terms = terms;
+  if (terms.min_hold > absl::ZeroDuration()) {
+    details.min_hold_end = sent + terms.min_hold;
     details.min_hold_op = request.op_id;
   }
   // A re-entry does not move it. If a force-release brings it nearer, the next renewal shows that.
@@ -68,7 +65,7 @@ void SetTerms(const HoldRequest& request, BootTime sent, absl::Duration max_hold
 
 // From the store's report on a hold that was granted by another daemon.
 void SetStoredDetails(const HolderState& stored, const Environment& env, Hold* hold) {
-  if (!stored.note.empty()) hold->details.Mutable().note = stored.note;
+  if (!stored.note.empty()) hold->details.Mutable().terms.note = stored.note;
   AgeTracker& ages = env.telemetry.Of(hold->key->name.ns).holds;
   ages.Remove(hold->granted);
   // Negative if the hold is older than this machine's boot.

@@ -23,12 +23,10 @@ struct HoldRequest {
   Session& session;
   Key& key;
   const SharedText& owner;
+  const HoldTerms& terms;
   absl::Duration lease;
   absl::Duration feed;
-  uint32_t limit = 0;
   SharedText op_id = {};
-  SharedText note = {};
-  absl::Duration min_hold = {};
   bool of_set = false;
   bool taken_over = false;
 };

@@ -80,7 +80,7 @@ void LossReports::ReportMissing(const Session& session, const KnownHold& known) 
                           .name = known.name,
                           .owner = known.owner,
                           .hold_id = known.hold_id,
-                          .note = known.valid->note,
+                          .note = known.note,
                           .session = session.session_id,
                           .actor = session.client_name,
                           .client = session.client};

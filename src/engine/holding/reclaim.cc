@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include "src/base/limits.h"
+#include "src/engine/core/outbox.h"
 
 namespace holdfast::engine {
 namespace {
@@ -71,13 +72,11 @@ RenewOp RenewOpFor(const Hold& hold, const Environment& env) {
 AcquireOp ReclaimOpFor(const Hold& hold, const Environment& env) {
   AcquireOp op;
   op.hold = hold.ref();
+  FillTerms(hold.details->terms, env.options, op);
   op.mode = hold.mode;
-  op.limit = hold.details->limit;
+  op.min_hold = std::max(hold.details->min_hold_end - env.now, absl::ZeroDuration());
   op.lease = LeaseToRequest(hold, env);
   op.max_hold = hold.details->max_hold_end - env.now;
-  op.min_hold = std::max(hold.details->min_hold_end - env.now, absl::ZeroDuration());
-  op.release_delay = env.options.ReleaseDelayOf(hold.key->name);
-  op.note = hold.details->note;
   op.held_for = env.now - hold.granted;
   const auto& ops = hold.details->recent_ops;
   op.operation = operation::Reclaim{hold.token, hold.count, {ops.begin(), ops.end()}};

@@ -41,8 +41,8 @@ struct Feeding {
 };
 
 struct HoldDetails {
-  uint32_t limit = 0;  // PERMIT
-  SharedText note;
+  // Of the acquire that created the hold. Hold::mode and `min_hold_end` take precedence.
+  HoldTerms terms;
   BootTime min_hold_end;
   SharedText min_hold_op;  // the acquire that set the minimum hold; undoing it drops that
   BootTime max_hold_end = BootTime::Infinite();  // the store lets no renewal go past this

@@ -24,7 +24,7 @@ void FillEvent(const Hold& hold, HistoryEvent::Kind kind, BootTime at, HistoryEv
   event.name.key = hold.key->name.key;
   Overwrite(event.owner, hold.owner);
   event.hold_id = hold.hold_id;
-  Overwrite(event.note, hold.details->note);
+  Overwrite(event.note, hold.details->terms.note);
   Overwrite(event.actor, hold.session->client_name);
 }
 

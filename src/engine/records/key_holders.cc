@@ -60,7 +60,7 @@ std::vector<HolderState> HoldersOf(const Key& key, const Environment& env) {
                        .session = hold->session->session_id,
                        .mode = hold->mode,
                        .count = hold->count,
-                       .note = hold->details->note,
+                       .note = hold->details->terms.note,
                        .held_for = now - hold->granted,
                        .expires_in = remaining(hold->lease_end - now),
                        .max_hold_remaining = remaining(hold->details->max_hold_end - now),

@@ -82,12 +82,10 @@ HoldRequest RequestOf(const Waiter& waiter, Session& session) {
   return {.session = session,
           .key = *waiter.key,
           .owner = waiter.command.owner,
+          .terms = waiter.command,
           .lease = waiter.lease,
           .feed = waiter.command.feed,
-          .limit = waiter.command.limit,
           .op_id = waiter.op_id,
-          .note = waiter.command.note,
-          .min_hold = waiter.command.min_hold,
           .of_set = waiter.of_set};
 }
 
@@ -156,9 +154,9 @@ Hold& Grants::OnTakenOver(Session& session, Key& key, const KnownHold& known, ab
   Hold& hold = holds_.Record({.session = session,
                               .key = key,
                               .owner = known.owner,
+                              .terms = HoldTerms{.mode = known.mode, .limit = known.limit},
                               .lease = lease,
                               .feed = known.feed,
-                              .limit = known.limit,
                               .taken_over = true},
                              granted, sent);
   watchdog_.Watch(hold, sent, granted.note);

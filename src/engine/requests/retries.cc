@@ -43,9 +43,10 @@ absl::Status CommandMismatch() {
 uint64_t DigestOf(const Acquire& command) {
   // No duration of a valid command is negative, so this stands for "unset".
   constexpr absl::Duration kUnset = -absl::Nanoseconds(1);
-  return absl::HashOf(command.owner, static_cast<int>(command.mode), command.limit,
+  const auto& [mode, limit, min_hold, note] = command.terms();  // a retry may change the note
+  return absl::HashOf(command.owner, static_cast<int>(mode), limit,
                       static_cast<int>(command.reentry), command.lease.value_or(kUnset),
-                      command.max_hold.value_or(kUnset), command.min_hold, command.feed);
+                      command.max_hold.value_or(kUnset), min_hold, command.feed);
 }
 
 uint64_t DigestOf(const AcquireAll& command) {

@@ -48,8 +48,7 @@ AcquireOp TakeOverOp(const Session& session, const KnownHold& known, bool reclai
   AcquireOp op;
   op.hold = session.Ref(known.name, known.owner, known.hold_id);
   op.operation = operation::TakeOver{};
-  op.mode = known.mode;
-  op.limit = known.limit;
+  op.terms() = {.mode = known.mode, .limit = known.limit};
   op.lease = LeaseOf(known, session, env);
   if (!reclaims) return op;
   const ValidGrant& grant = *known.valid;
@@ -57,9 +56,7 @@ AcquireOp TakeOverOp(const Session& session, const KnownHold& known, bool reclai
   if (grant.max_hold_remaining != absl::InfiniteDuration()) {
     op.max_hold = std::clamp(grant.max_hold_remaining, absl::Milliseconds(1), limits::kMaxMaxHold);
   }
-  op.min_hold = std::clamp(grant.min_hold_remaining, absl::ZeroDuration(), limits::kMaxMinHold);
-  op.release_delay = env.options.ReleaseDelayOf(known.name);
-  op.note = grant.note;
+  FillTerms(known, env.options, op);
   op.held_for = std::clamp(grant.held_for, absl::ZeroDuration(), kMaxReportedAge);
   return op;
 }
@@ -82,6 +79,7 @@ LossReason RememberedLoss(const Session& session, const SharedText& hold_id) {
 
 void Resumes::Handle(OpenSession command) {
   std::vector<KnownHold> known = std::move(command.known);
+  for (KnownHold& hold : known) hold.min_hold = std::min(hold.min_hold, limits::kMaxMinHold);
   const BootTime received = command.head.received;
   const bool from_other_store = command.from_other_store;
   Session* session = ctx_.sessions.LatestNamed(command.session_id);

@@ -67,13 +67,9 @@ void FillAcquire(const KeyRequest& request, uint64_t epoch, const Environment& e
   op.hold = request.ref;
   op.hold.epoch = epoch;
   FillOperation(*request.attempt(), env, op);
-  op.mode = waiter.command.mode;
-  op.limit = waiter.command.limit;
+  FillTerms(waiter.command, env.options, op);
   op.lease = waiter.lease;
   op.max_hold = waiter.max_hold;
-  op.min_hold = waiter.command.min_hold;
-  op.release_delay = env.options.ReleaseDelayOf(waiter.key->name);
-  op.note = waiter.command.note;
   op.op_id = request.op_id;
 }
 

@@ -29,7 +29,7 @@ class HealthReport : public ::testing::Test {
     open.detachable = open.survives_breaks = open.resume = true;
     open.earlier_epoch = 6;
     open.epoch = OfferedEpoch(6, 1);
-    open.known.push_back({.name = {"default", "k"}, .owner = kAlice, .hold_id = "h", .feed = {}});
+    open.known.push_back({{}, {"default", "k"}, kAlice, "h"});
     rig_.OpenAs(channel, open);
   }
   std::vector<HealthStatus> Reports(uint64_t channel) const {

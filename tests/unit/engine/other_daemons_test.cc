@@ -56,7 +56,7 @@ class OtherDaemons : public ::testing::Test {
   }
 
   static KnownHold ResumeKnown(const std::string& key) {
-    return {{"default", key}, kAlice, "hold-of-" + key, Mode::kExclusive, 0, absl::ZeroDuration()};
+    return {{}, {"default", key}, kAlice, "hold-of-" + key};
   }
   static HoldRef RefElsewhere(const Grant& grant) {
     const uint64_t epoch = grant.session_id.empty() ? kFixedEpoch : TentativeEpoch(kEpoch);

@@ -12,7 +12,7 @@ inline constexpr char kSession[] = "a-session-of-the-tests";
 inline constexpr absl::Duration kGrace = absl::Seconds(20);
 
 inline KnownHold As(const Grant& grant) {
-  return {grant.name, grant.owner, grant.hold_id, grant.mode, 0, absl::ZeroDuration()};
+  return {{.mode = grant.mode}, grant.name, grant.owner, grant.hold_id};
 }
 
 class Resume : public ::testing::Test {
@@ -55,7 +55,7 @@ class ResumeElsewhere : public Resume {
     return std::get<Granted>(reply.result);
   }
   static KnownHold Known(const std::string& key) {
-    return {{"default", key}, kAlice, "hold-of-" + key, Mode::kExclusive, 0, absl::ZeroDuration()};
+    return {{}, {"default", key}, kAlice, "hold-of-" + key};
   }
   bool ReleasesElsewhere(const std::string& key, uint64_t epoch) {
     ReleaseOp op;
