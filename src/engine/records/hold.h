@@ -73,7 +73,7 @@ struct Hold {
   bool lost : 1 = false;
   bool contended : 1 = false;   // its client was notified that the key has a waiter
   bool partial : 1 = false;     // part of an incomplete AcquireAll, so its client does not know it
-  bool taken_over : 1 = false;  // by a resume, so its note and its age come from the store
+  bool taken_over : 1 = false;  // by a resume; the store corrects its note and its age
   bool reentered : 1 = false;   // so the store's older data may show another count
 
   // ---- Written by releases.cc

@@ -154,7 +154,7 @@ Hold& Grants::OnTakenOver(Session& session, Key& key, const KnownHold& known, ab
   Hold& hold = holds_.Record({.session = session,
                               .key = key,
                               .owner = known.owner,
-                              .terms = HoldTerms{.mode = known.mode, .limit = known.limit},
+                              .terms = known,
                               .lease = lease,
                               .feed = known.feed,
                               .taken_over = true},

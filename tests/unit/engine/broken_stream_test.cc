@@ -201,6 +201,26 @@ TEST_F(BrokenStream, AResumeReclaimsFromTheGrantInAGracePeriod) {
   EXPECT_EQ(rig_.OwnerOf("k"), kAlice);
 }
 
+TEST_F(BrokenStream, AHoldThatWasTakenOverIsReclaimedWithItsTerms) {
+  TakeElsewhere("k", kEpoch);
+  KnownHold known = Known("k");
+  known.min_hold = absl::Hours(1);
+  known.note = "the nightly job";
+  ASSERT_EQ(Return(known).kept.size(), 1);
+  rig_.Do(ConfirmResume{2});
+  rig_.Pass(absl::Milliseconds(1));
+
+  rig_.Flush();
+  rig_.table().SetGrace(rig_.now() + absl::Seconds(60));
+  rig_.engine().OnStoreEvent({StoreEvent::Kind::kForgot, {}, {}, "flushed"}, rig_.now());
+  rig_.Pass(absl::Milliseconds(1));
+
+  const StoreReply reply = rig_.table().Apply({1, InspectOp{{"default", "k"}}}, rig_.now());
+  const HolderState stored = std::get<KeyReport>(reply.result).holders.at(0);
+  EXPECT_GT(stored.min_hold_remaining, absl::Minutes(59));
+  EXPECT_EQ(stored.note, "the nightly job");
+}
+
 TEST_F(BrokenStream, AResumeReclaimsNothingOutsideAGracePeriod) {
   EXPECT_EQ(Return(Known("k")).lost.size(), 1);
   EXPECT_EQ(rig_.OwnerOf("k"), "");
