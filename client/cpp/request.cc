@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "client/lib/acquire_fields.h"
 #include "client/lib/convert.h"
 #include "src/base/durations.h"
 #include "src/base/limits.h"
@@ -86,19 +87,10 @@ LockOptions Candidacy(std::string value, std::stop_token stop) {
 
 v1::AcquireRequest SingleKeyRequest(const v1::AcquireAllRequest& all) {
   v1::AcquireRequest one;
-  one.set_namespace_(all.namespace_());
+  CopyAcquireFields(all, one);
   one.set_key(all.keys(0).key());
   one.set_mode(all.keys(0).mode());
   one.set_limit(all.keys(0).limit());
-  one.set_owner(all.owner());
-  one.set_note(all.note());
-  one.set_traceparent(all.traceparent());
-  one.set_ordering(all.ordering());
-  *one.mutable_wait() = all.wait();
-  if (all.has_lease()) *one.mutable_lease() = all.lease();
-  if (all.has_max_hold()) *one.mutable_max_hold() = all.max_hold();
-  if (all.has_min_hold()) *one.mutable_min_hold() = all.min_hold();
-  if (all.has_feed()) *one.mutable_feed() = all.feed();
   return one;
 }
 

@@ -3,6 +3,8 @@
 
 #include <algorithm>
 #include <utility>
+
+#include "client/lib/acquire_fields.h"
 #include "src/base/limits.h"
 
 namespace holdfast::cli {
@@ -31,7 +33,7 @@ Taken ToTaken(v1::AcquireAllResponse answer) {
 v1::AcquireAllRequest ForAll(const v1::AcquireRequest& one, const ModeOptions& mode,
                              const std::vector<std::string>& more_keys) {
   v1::AcquireAllRequest all;
-  all.set_namespace_(one.namespace_());
+  client::CopyAcquireFields(one, all);
   const auto add = [&](const std::string& key) {
     v1::KeyAndMode& wanted = *all.add_keys();
     wanted.set_key(key);
@@ -39,14 +41,6 @@ v1::AcquireAllRequest ForAll(const v1::AcquireRequest& one, const ModeOptions& m
   };
   add(one.key());
   for (const std::string& key : more_keys) add(key);
-  all.set_owner(one.owner());
-  all.set_note(one.note());
-  all.set_traceparent(one.traceparent());
-  all.set_ordering(one.ordering());
-  if (one.has_wait()) *all.mutable_wait() = one.wait();
-  if (one.has_lease()) *all.mutable_lease() = one.lease();
-  if (one.has_max_hold()) *all.mutable_max_hold() = one.max_hold();
-  if (one.has_min_hold()) *all.mutable_min_hold() = one.min_hold();
   return all;
 }
 
