@@ -156,6 +156,7 @@ int64_t NewestToken(const KeyRecord& record) {
 
 HoldRecord NewHold(const AcquireOp& op, BootTime now) {
   const BootTime granted_at = now - std::min(op.held_for, now - BootTime());
+  const auto& [mode, limit, min_hold, note] = op.terms();  // the key's record has the first two
   return {.owner = op.hold.owner,
           .hold_id = op.hold.hold_id,
           .session = op.hold.session,
@@ -163,9 +164,9 @@ HoldRecord NewHold(const AcquireOp& op, BootTime now) {
           .granted_at = granted_at,
           .deadline = now,
           .max_hold_end = now + op.max_hold,
-          .min_until = op.min_hold > absl::ZeroDuration() ? now + op.min_hold : granted_at,
+          .min_until = min_hold > absl::ZeroDuration() ? now + min_hold : granted_at,
           .release_delay = op.release_delay,
-          .note = op.note,
+          .note = note,
           .ops = {}};
 }
 
