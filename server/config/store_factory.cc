@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cstdlib>
 #include <cstring>
+#include <initializer_list>
 #include <iterator>
 
 #include "absl/container/flat_hash_set.h"
@@ -275,13 +276,21 @@ absl::StatusOr<std::unique_ptr<Store>> MakePostgres(const StoreOptions& options,
   return MakeOver(std::move(service), options, loop, parts);
 }
 
+// ---- Diagnoses and files. The URL has passed CheckStoreUrl, so parsing it cannot fail.
+
+Findings DiagnoseMemory(const StoreOptions& options, const ProbeTimer& /*timer*/) {
+  return DiagnoseStateFolder(*StateFolderOf(options.url), options.empty_state_grace);
+}
+
+// One, or those of a Redlock.
+std::vector<redis::RedisUrl> RedisServersOf(absl::string_view url) {
+  return absl::StartsWith(url, "redlock:") ? *ParseRedlock(url) : std::vector{*ParseRedis(url)};
+}
+
 Findings DiagnoseRedisServers(const StoreOptions& options, bool info_only,
                               const ProbeTimer& timer) {
-  const std::vector<redis::RedisUrl> servers = absl::StartsWith(options.url, "redlock:")
-                                                   ? *ParseRedlock(options.url)
-                                                   : std::vector{*ParseRedis(options.url)};
   if constexpr (kWithRedis) {
-    return redis::DiagnoseRedis(servers,
+    return redis::DiagnoseRedis(RedisServersOf(options.url),
                                 {.prefix = options.redis_prefix,
                                  .max_lease = options.max_lease,
                                  .acked_replicas = options.acked_replicas,
@@ -290,6 +299,68 @@ Findings DiagnoseRedisServers(const StoreOptions& options, bool info_only,
   }
   return {};
 }
+
+Findings DiagnoseRedis(const StoreOptions& options, const ProbeTimer& timer) {
+  return DiagnoseRedisServers(options, /*info_only=*/false, timer);
+}
+
+Findings DiagnoseRedisEviction(const StoreOptions& options, const ProbeTimer& timer) {
+  Findings findings = DiagnoseRedisServers(options, /*info_only=*/true, timer);
+  std::erase_if(findings, [](const Finding& one) { return one.check != "redis-eviction-policy"; });
+  return findings;
+}
+
+Findings DiagnoseZooKeeper(const StoreOptions& options, const ProbeTimer& timer) {
+  if constexpr (kWithZooKeeper) {
+    return zookeeper::DiagnoseZooKeeper(*ParseZooKeeper(options.url), timer);
+  }
+  return {};
+}
+
+Findings DiagnoseEtcd(const StoreOptions& options, const ProbeTimer& timer) {
+  return etcd::DiagnoseEtcd(*etcd::ParseEtcdUrl(options.url), timer);
+}
+
+Findings DiagnosePostgres(const StoreOptions& options, const ProbeTimer& timer) {
+  if constexpr (kWithPostgres) {
+    return postgres::DiagnosePostgres(*ParsePostgres(options.url), options.acked_replicas, timer);
+  }
+  return {};
+}
+
+Findings NoFindings(const StoreOptions& /*options*/, const ProbeTimer& /*timer*/) { return {}; }
+
+template <typename Url>
+StoreFiles FilesIn(const Url& url) {
+  return {url.ca_file, url.cert_file, url.key_file, url.user_file, url.password_file};
+}
+
+std::vector<StoreFiles> NoFiles(absl::string_view /*url*/) { return {}; }
+
+std::vector<StoreFiles> FilesOfRedis(absl::string_view url) {
+  std::vector<StoreFiles> files;
+  for (const redis::RedisUrl& server : RedisServersOf(url)) files.push_back(FilesIn(server));
+  return files;
+}
+
+std::vector<StoreFiles> FilesOfZooKeeper(absl::string_view url) {
+  const auto parsed = ParseZooKeeper(url);
+  return {{"", "", "", parsed->user_file, parsed->password_file}};
+}
+
+std::vector<StoreFiles> FilesOfEtcd(absl::string_view url) {
+  return {FilesIn(*etcd::ParseEtcdUrl(url))};
+}
+
+std::vector<StoreFiles> FilesOfPostgres(absl::string_view url) {
+  postgres::PostgresUrl parsed = *ParsePostgres(url);
+  const std::string ca = parsed.parameters["sslrootcert"];
+  const bool encrypted = parsed.parameters.contains("sslpassword");
+  return {{ca == "system" ? "" : ca, parsed.parameters["sslcert"],
+           encrypted ? "" : parsed.parameters["sslkey"], parsed.user_file, parsed.password_file}};
+}
+
+// ---- The table
 
 bool IsFolderOrNothing(absl::string_view rest) { return rest.empty() || rest.front() == '/'; }
 bool IsServer(absl::string_view rest) { return absl::StartsWith(rest, "//") && rest.size() > 2; }
@@ -301,38 +372,70 @@ struct StoreScheme {
   absl::string_view name;                // what a URL begins with, before the colon
   absl::string_view form;                // what to type
   bool (*fits)(absl::string_view rest);  // what stands behind the colon
-  decltype(&MakeMemory) make;
 };
 
-constexpr StoreScheme kSchemes[] = {
-    {"memory", "memory:, memory:/absolute/folder", IsFolderOrNothing, MakeMemory},
-    {"redis", "redis://HOST:PORT/DB", IsServer, MakeRedis},
-    {"rediss", "rediss://HOST:PORT/DB", IsServer, MakeRedis},
-    {"redis+unix", "redis+unix:///path/to/socket", IsSocket, MakeRedis},
-    {"redis+sentinel", "redis+sentinel://HOST:PORT,HOST:PORT/NAME/DB", IsServer, MakeRedis},
-    {"rediss+sentinel", "rediss+sentinel://HOST:PORT,HOST:PORT/NAME/DB", IsServer, MakeRedis},
-    {"redis+cluster", "redis+cluster://HOST:PORT,HOST:PORT/", IsServer, MakeRedis},
-    {"rediss+cluster", "rediss+cluster://HOST:PORT,HOST:PORT/", IsServer, MakeRedis},
-    {"redlock", "redlock:redis://HOST,redis://HOST,redis://HOST", IsList, MakeRedlock},
-    {"zookeeper", "zookeeper://HOST:PORT,HOST:PORT/PATH", IsServer, MakeZooKeeper},
-    {"etcd", "etcd://HOST:PORT,HOST:PORT/PREFIX", IsServer, MakeEtcd},
-    {"etcds", "etcds://HOST:PORT,HOST:PORT/PREFIX", IsServer, MakeEtcd},
-    {"postgresql", "postgresql://USER@HOST:PORT/DATABASE", IsServerOrDefault, MakePostgres},
-    {"postgres", "postgres://USER@HOST:PORT/DATABASE", IsServerOrDefault, MakePostgres},
+template <auto kParse>
+absl::Status CheckWith(absl::string_view url) {
+  return kParse(url).status();
+}
+
+absl::Status NoCheck(absl::string_view /*url*/) { return absl::OkStatus(); }
+
+// The members are references, so a row that lacks one does not compile.
+struct StoreKind {
+  std::initializer_list<StoreScheme> schemes;
+  decltype(CheckStoreUrl)& check_url;  // of a URL that fits one of the schemes
+  decltype(MakeStore)& make;
+  decltype(DiagnoseStore)& diagnose;
+  decltype(DiagnoseEviction)& diagnose_eviction;
+  decltype(FilesOfStore)& files;
 };
+
+// clang-format off
+const StoreKind kStores[] = {
+    {{{"memory", "memory:, memory:/absolute/folder", IsFolderOrNothing}},
+     NoCheck, MakeMemory, DiagnoseMemory, NoFindings, NoFiles},
+    {{{"redis", "redis://HOST:PORT/DB", IsServer},
+      {"rediss", "rediss://HOST:PORT/DB", IsServer},
+      {"redis+unix", "redis+unix:///path/to/socket", IsSocket},
+      {"redis+sentinel", "redis+sentinel://HOST:PORT,HOST:PORT/NAME/DB", IsServer},
+      {"rediss+sentinel", "rediss+sentinel://HOST:PORT,HOST:PORT/NAME/DB", IsServer},
+      {"redis+cluster", "redis+cluster://HOST:PORT,HOST:PORT/", IsServer},
+      {"rediss+cluster", "rediss+cluster://HOST:PORT,HOST:PORT/", IsServer}},
+     CheckWith<ParseRedis>, MakeRedis, DiagnoseRedis, DiagnoseRedisEviction, FilesOfRedis},
+    {{{"redlock", "redlock:redis://HOST,redis://HOST,redis://HOST", IsList}},
+     CheckWith<ParseRedlock>, MakeRedlock, DiagnoseRedis, DiagnoseRedisEviction, FilesOfRedis},
+    {{{"zookeeper", "zookeeper://HOST:PORT,HOST:PORT/PATH", IsServer}},
+     CheckWith<ParseZooKeeper>, MakeZooKeeper, DiagnoseZooKeeper, NoFindings, FilesOfZooKeeper},
+    {{{"etcd", "etcd://HOST:PORT,HOST:PORT/PREFIX", IsServer},
+      {"etcds", "etcds://HOST:PORT,HOST:PORT/PREFIX", IsServer}},
+     CheckWith<etcd::ParseEtcdUrl>, MakeEtcd, DiagnoseEtcd, NoFindings, FilesOfEtcd},
+    {{{"postgresql", "postgresql://USER@HOST:PORT/DATABASE", IsServerOrDefault},
+      {"postgres", "postgres://USER@HOST:PORT/DATABASE", IsServerOrDefault}},
+     CheckWith<ParsePostgres>, MakePostgres, DiagnosePostgres, NoFindings, FilesOfPostgres},
+};
+// clang-format on
 
 absl::string_view SchemeOf(absl::string_view url) { return url.substr(0, url.find(':')); }
 
-const StoreScheme* FindScheme(absl::string_view name) {
-  const auto* const found = std::find_if(std::begin(kSchemes), std::end(kSchemes),
-                                         [&](const auto& scheme) { return scheme.name == name; });
-  return found == std::end(kSchemes) ? nullptr : found;
+std::vector<StoreScheme> AllSchemes() {
+  std::vector<StoreScheme> all;
+  for (const StoreKind& store : kStores) all.insert(all.end(), store.schemes);
+  return all;
+}
+
+// Null if the URL's scheme is unknown.
+const StoreKind* FindStore(absl::string_view url) {
+  const auto* const found = std::ranges::find_if(kStores, [url](const StoreKind& store) {
+    return std::ranges::count(store.schemes, SchemeOf(url), &StoreScheme::name) > 0;
+  });
+  return found == std::end(kStores) ? nullptr : found;
 }
 
 // All forms, and `why` in brackets.
 std::string WhatIsAllowed(absl::string_view why) {
   std::vector<absl::string_view> forms;
-  for (const StoreScheme& scheme : kSchemes) forms.push_back(scheme.form);
+  for (const StoreScheme& scheme : AllSchemes()) forms.push_back(scheme.form);
   const absl::string_view last = forms.back();
   forms.pop_back();
   return absl::StrCat("expected ", absl::StrJoin(forms, ", "), " or ", last,
@@ -340,65 +443,47 @@ std::string WhatIsAllowed(absl::string_view why) {
 }
 
 std::string NearestScheme(absl::string_view name) {
-  const StoreScheme* nearest = nullptr;
+  absl::string_view nearest;
   size_t least = 1 + std::max<size_t>(2, name.size() / 3);  // further away nothing was meant
-  for (const StoreScheme& scheme : kSchemes) {
+  for (const StoreScheme& scheme : AllSchemes()) {
     const size_t distance = EditDistance(name.substr(0, kLongestScheme), scheme.name);
     if (distance >= least) continue;
-    nearest = &scheme;
+    nearest = scheme.name;
     least = distance;
   }
-  return nearest == nullptr ? "" : absl::StrCat("did you mean ", nearest->name, ":?");
+  return nearest.empty() ? "" : absl::StrCat("did you mean ", nearest, ":?");
 }
 
 }  // namespace
 
 std::vector<absl::string_view> StoreSchemes() {
   std::vector<absl::string_view> names;
-  for (const StoreScheme& scheme : kSchemes) names.push_back(scheme.name);
+  for (const StoreScheme& scheme : AllSchemes()) names.push_back(scheme.name);
   return names;
 }
 
 absl::Status CheckStoreUrl(absl::string_view url) {
   const absl::string_view name = SchemeOf(url);
-  const StoreScheme* const scheme = FindScheme(name);
-  if (scheme == nullptr) return absl::InvalidArgumentError(WhatIsAllowed(NearestScheme(name)));
-  const bool fits = name.size() < url.size() && scheme->fits(url.substr(name.size() + 1));
-  if (!fits) return absl::InvalidArgumentError(WhatIsAllowed(""));
-  if (scheme->make == MakeRedlock) return ParseRedlock(url).status();
-  if (scheme->make == MakeZooKeeper) return ParseZooKeeper(url).status();
-  if (scheme->make == MakeEtcd) return etcd::ParseEtcdUrl(url).status();
-  if (scheme->make == MakePostgres) return ParsePostgres(url).status();
-  return scheme->make == MakeRedis ? ParseRedis(url).status() : absl::OkStatus();
+  const StoreKind* const store = FindStore(url);
+  if (store == nullptr) return absl::InvalidArgumentError(WhatIsAllowed(NearestScheme(name)));
+  const StoreScheme& scheme = *std::ranges::find(store->schemes, name, &StoreScheme::name);
+  const bool fits = name.size() < url.size() && scheme.fits(url.substr(name.size() + 1));
+  return fits ? store->check_url(url) : absl::InvalidArgumentError(WhatIsAllowed(""));
 }
 
 absl::StatusOr<std::unique_ptr<Store>> MakeStore(const StoreOptions& options, uv_loop_s* loop,
                                                  const StoreParts& parts) {
   absl::Status valid = CheckStoreUrl(options.url);
   if (!valid.ok()) return valid;
-  return FindScheme(SchemeOf(options.url))->make(options, loop, parts);
+  return FindStore(options.url)->make(options, loop, parts);
 }
 
-// The store was made from the same URL, so parsing it cannot fail.
 Findings DiagnoseStore(const StoreOptions& options, const ProbeTimer& timer) {
-  const std::string& url = options.url;
-  const auto make = FindScheme(SchemeOf(url))->make;
-  if (make == MakeMemory)
-    return DiagnoseStateFolder(*StateFolderOf(url), options.empty_state_grace);
-  if (make == MakeEtcd) return etcd::DiagnoseEtcd(*etcd::ParseEtcdUrl(url), timer);
-  if constexpr (kWithZooKeeper) {
-    if (make == MakeZooKeeper) return zookeeper::DiagnoseZooKeeper(*ParseZooKeeper(url), timer);
-  }
-  if constexpr (kWithPostgres) {
-    if (make == MakePostgres) {
-      return postgres::DiagnosePostgres(*ParsePostgres(url), options.acked_replicas, timer);
-    }
-  }
-  return DiagnoseRedisServers(options, /*info_only=*/false, timer);
+  return FindStore(options.url)->diagnose(options, timer);
 }
 
 absl::StatusOr<std::string> SchemaOfStore(absl::string_view url) {
-  const bool names_one = FindScheme(SchemeOf(url))->make == MakePostgres;
+  const bool names_one = FindStore(url) == FindStore("postgresql:");
   const absl::StatusOr<postgres::PostgresUrl> parsed =
       ParsePostgres(names_one ? url : "postgresql://");
   if constexpr (kWithPostgres) {
@@ -407,38 +492,10 @@ absl::StatusOr<std::string> SchemaOfStore(absl::string_view url) {
   return parsed.status();
 }
 
-std::vector<StoreFiles> FilesOfStore(absl::string_view url) {
-  const auto files_of = [](const auto& parsed) {
-    return StoreFiles{parsed.ca_file, parsed.cert_file, parsed.key_file, parsed.user_file,
-                      parsed.password_file};
-  };
-  const auto make = FindScheme(SchemeOf(url))->make;
-  std::vector<StoreFiles> files;
-  if (make == MakeRedis) files.push_back(files_of(*ParseRedis(url)));
-  if (make == MakeEtcd) files.push_back(files_of(*etcd::ParseEtcdUrl(url)));
-  if (make == MakeRedlock)
-    std::ranges::transform(*ParseRedlock(url), std::back_inserter(files), files_of);
-  if (make == MakeZooKeeper) {
-    const auto parsed = ParseZooKeeper(url);
-    files.push_back({"", "", "", parsed->user_file, parsed->password_file});
-  }
-  if (make == MakePostgres) {
-    postgres::PostgresUrl parsed = *ParsePostgres(url);
-    const std::string ca = parsed.parameters["sslrootcert"];
-    const bool encrypted = parsed.parameters.contains("sslpassword");
-    files.push_back({ca == "system" ? "" : ca, parsed.parameters["sslcert"],
-                     encrypted ? "" : parsed.parameters["sslkey"], parsed.user_file,
-                     parsed.password_file});
-  }
-  return files;
-}
+std::vector<StoreFiles> FilesOfStore(absl::string_view url) { return FindStore(url)->files(url); }
 
 Findings DiagnoseEviction(const StoreOptions& options, const ProbeTimer& timer) {
-  const auto make = FindScheme(SchemeOf(options.url))->make;
-  if (make != MakeRedis && make != MakeRedlock) return {};
-  Findings findings = DiagnoseRedisServers(options, /*info_only=*/true, timer);
-  std::erase_if(findings, [](const Finding& one) { return one.check != "redis-eviction-policy"; });
-  return findings;
+  return FindStore(options.url)->diagnose_eviction(options, timer);
 }
 
 }  // namespace holdfast::server

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // From --store=URL to a store: the only place that knows which stores there are. Each has a row in
-// the table of schemes of store_factory.cc.
+// the table kStores of store_factory.cc.
 #pragma once
 
 #include <memory>
