@@ -13,13 +13,11 @@ constexpr size_t kMaxLingering = 16;
 
 }  // namespace
 
-HttpConnections::HttpConnections() {
-  sweeps_.emplace(Countdown::kTickInterval, [this] { EndOverdue(); });
-}
+HttpConnections::HttpConnections() : sweeps_(Countdown::kTickInterval, [this] { EndOverdue(); }) {}
 
 HttpConnections::~HttpConnections() {
-  sweeps_.reset();
-  for (const auto& [copy, until] : lingering_) close(copy);
+  const std::lock_guard<std::mutex> lock(mutex_);
+  for (const auto& [copy, until] : std::exchange(lingering_, {})) close(copy);
 }
 
 bool HttpConnections::Add(int file, std::string host) {
@@ -28,6 +26,7 @@ bool HttpConnections::Add(int file, std::string host) {
   if (!MakeRoom(&host, kMaxConnectionsPerHost) || !MakeRoom(nullptr, kMaxConnections)) return false;
   entries_.emplace(file, Entry{KnownSocket(file), std::move(host), clock_.Now(),
                                Countdown(kFirstRequestTimeout)});
+  sweeps_.Resume();
   return true;
 }
 
@@ -50,6 +49,7 @@ void HttpConnections::Linger(int file) {
   if (lingering_.size() == kMaxLingering) return;
   const int copy = fcntl(file, F_DUPFD_CLOEXEC, 0);
   if (copy >= 0) lingering_.emplace_back(copy, clock_.Now() + kLingerTime);
+  sweeps_.Resume();
 }
 
 bool HttpConnections::MakeRoom(const std::string* host, size_t limit) {
@@ -82,6 +82,7 @@ void HttpConnections::EndOverdue() {
   for (; !lingering_.empty() && lingering_.front().second <= now; lingering_.pop_front()) {
     close(lingering_.front().first);
   }
+  if (entries_.empty() && lingering_.empty()) sweeps_.Suspend();
 }
 
 }  // namespace holdfast::server

@@ -7,7 +7,6 @@
 #include <deque>
 #include <map>
 #include <mutex>
-#include <optional>
 #include <string>
 #include <utility>
 
@@ -65,7 +64,7 @@ class HttpConnections {
   // Guarded by mutex_.
   Entries entries_;
   std::deque<std::pair<int, BootTime>> lingering_;  // copies of files, and when to close them
-  std::optional<Repeater> sweeps_;
+  Repeater sweeps_;                                 // suspended while both are empty
 };
 
 }  // namespace holdfast::server

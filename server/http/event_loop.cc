@@ -46,11 +46,14 @@ void HttpEventLoop::Rewatch(int file, uint32_t events) const {
 void HttpEventLoop::RunOnce(bool may_sleep, absl::FunctionRef<void(int)> on_event) {
   constexpr int kMaxEvents = 256;
   constexpr int64_t kMaxSleepMs = 1000;
-  int64_t sleep_ms =
-      timers_.empty() ? kMaxSleepMs : absl::ToInt64Milliseconds(timers_.begin()->first - Now()) + 1;
+  int64_t sleep_ms = -1;  // until an event
+  if (!timers_.empty()) {
+    const int64_t until_timer = absl::ToInt64Milliseconds(timers_.begin()->first - Now()) + 1;
+    sleep_ms = std::clamp<int64_t>(until_timer, 0, kMaxSleepMs);
+  }
   std::unique_lock<std::mutex> lock(mutex_);
   sleeping_ = may_sleep && posted_.empty();
-  sleep_ms = sleeping_ ? std::clamp<int64_t>(sleep_ms, 0, kMaxSleepMs) : 0;
+  if (!sleeping_) sleep_ms = 0;
   lock.unlock();
 
   epoll_event events[kMaxEvents];

@@ -89,7 +89,6 @@ absl::Status HttpTransport::Start(int max_file) {
 }
 
 void HttpTransport::Run() {
-  Sweep();
   while (!IsDone()) {
     loop_.RunOnce(std::ranges::none_of(shards_, &Shard::has_work),
                   [this](int file) { OnEvent(file); });
@@ -101,6 +100,9 @@ void HttpTransport::Run() {
           MHD_get_timeout(shard.daemon.get(), &timeout_ms) == MHD_YES && timeout_ms == 0;
     }
     ParkHandshakes();
+    if (!clients_.empty() && !std::exchange(sweep_is_due_, true)) {
+      loop_.After(Countdown::kTickInterval, [this] { Sweep(); });
+    }
   }
   // A daemon must not be stopped with suspended connections.
   for (const auto& [file, client] : clients_) client->Close();
@@ -198,7 +200,7 @@ bool HttpTransport::StartShard(Shard& shard) {
 
 void HttpTransport::Sweep() {
   for (const auto& [file, client] : clients_) client->Tick();
-  loop_.After(Countdown::kTickInterval, [this] { Sweep(); });
+  sweep_is_due_ = false;
 }
 
 }  // namespace holdfast::server

@@ -62,6 +62,7 @@ class HttpTransport {
   std::vector<int> handshakes_;  // files whose TLS handshake libmicrohttpd is to continue
   std::list<Shard> shards_;
   bool shard_failed_ = false;
+  bool sweep_is_due_ = false;  // a timer is set for it
   std::optional<BootTime> stop_by_;
   std::thread thread_;
   std::optional<ConnectionAcceptor> acceptor_;

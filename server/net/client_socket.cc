@@ -8,7 +8,6 @@
 #include <sys/socket.h>
 
 #include <algorithm>
-#include <chrono>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -19,7 +18,7 @@
 namespace holdfast::server {
 namespace {
 
-constexpr std::chrono::milliseconds kPause(50);
+constexpr absl::Duration kPause = absl::Milliseconds(50);
 // Each costs less than a microsecond.
 constexpr size_t kLooksPerPause = 1000;
 
@@ -112,16 +111,7 @@ ClientSocket::Seen ClientSocket::Look(const CancelBounds& bounds, double seconds
 }
 
 ClientSockets::ClientSockets(const CancelBounds& cancels)
-    : cancels_(cancels), thread_([this] { Run(); }) {}
-
-ClientSockets::~ClientSockets() {
-  {
-    const std::lock_guard<std::mutex> lock(mutex_);
-    ended_ = true;
-  }
-  changed_.notify_one();
-  thread_.join();
-}
+    : cancels_(cancels), looks_(kPause, [this] { LookAtSome(); }) {}
 
 void ClientSockets::Add(int file, bool encrypted) {
   std::shared_ptr<ClientSocket> socket = ClientSocket::Of(file, encrypted);
@@ -135,6 +125,7 @@ void ClientSockets::Add(int file, bool encrypted) {
   }
   if (socket != nullptr) by_peer_[socket->peer()] = file;
   by_file_[at] = std::move(socket);
+  looks_.Resume();
 }
 
 std::shared_ptr<ClientSocket> ClientSockets::Find(absl::string_view peer) {
@@ -145,15 +136,9 @@ std::shared_ptr<ClientSocket> ClientSockets::Find(absl::string_view peer) {
   return found == by_peer_.end() ? nullptr : by_file_[static_cast<size_t>(found->second)];
 }
 
-void ClientSockets::Run() {
-  std::unique_lock<std::mutex> lock(mutex_);
-  while (!changed_.wait_for(lock, kPause, [this] { return ended_; })) LookAtSome();
-}
-
 std::string ClientSockets::WhatIsWrongWith(ClientSocket& socket) const {
   const size_t pauses = by_file_.size() / kLooksPerPause + 1;  // from one look to the next
-  const double seconds =
-      std::chrono::duration<double>(kPause).count() * static_cast<double>(pauses);
+  const double seconds = absl::ToDoubleSeconds(kPause) * static_cast<double>(pauses);
   const ClientSocket::Seen seen = socket.Look(cancels_, seconds);
   if (seen.unfinished_bytes > kMaxUnfinishedBytes) {
     return absl::StrCat("it sent ", seen.unfinished_bytes, " bytes of incomplete requests");
@@ -170,20 +155,25 @@ std::string ClientSockets::WhatIsWrongWith(ClientSocket& socket) const {
 }
 
 void ClientSockets::LookAtSome() {
+  const std::lock_guard<std::mutex> lock(mutex_);
   const size_t looks = std::min(by_file_.size(), kLooksPerPause);
   for (size_t i = 0; i < looks; ++i) {
     next_ = (next_ + 1) % by_file_.size();
     std::shared_ptr<ClientSocket>& socket = by_file_[next_];
     if (socket == nullptr) continue;
-    const std::string wrong = WhatIsWrongWith(*socket);
-    if (wrong.empty()) continue;
-    if (socket->Shut()) {
-      LogWarn(absl::StrCat("a connection was closed: ", wrong), {{"peer", socket->peer()}});
+    if (socket->socket().IsOpen()) {
+      const std::string wrong = WhatIsWrongWith(*socket);
+      if (wrong.empty()) continue;
+      if (socket->Shut()) {
+        LogWarn(absl::StrCat("a connection was closed: ", wrong), {{"peer", socket->peer()}});
+      }
     }
     const auto known = by_peer_.find(socket->peer());
     if (known != by_peer_.end() && known->second == static_cast<int>(next_)) by_peer_.erase(known);
     socket = nullptr;
   }
+  if (std::ranges::all_of(by_file_, [](const auto& one) { return one == nullptr; }))
+    looks_.Suspend();
 }
 
 }  // namespace holdfast::server

@@ -11,18 +11,17 @@
 #pragma once
 
 #include <atomic>
-#include <condition_variable>
 #include <cstdint>
 #include <memory>
 #include <mutex>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/string_view.h"
 #include "server/config/connection_limits.h"
 #include "server/net/known_socket.h"
+#include "server/process/repeater.h"
 #include "src/base/limits.h"
 
 namespace holdfast::server {
@@ -87,7 +86,6 @@ class ClientSocket {
 class ClientSockets {
  public:
   explicit ClientSockets(const CancelBounds& cancels);
-  ~ClientSockets();
   ClientSockets(const ClientSockets&) = delete;
   ClientSockets& operator=(const ClientSockets&) = delete;
 
@@ -97,7 +95,6 @@ class ClientSockets {
   std::shared_ptr<ClientSocket> Find(absl::string_view peer);
 
  private:
-  void Run();
   // At the next ones, in turn.
   void LookAtSome();
   // Why the connection is to be closed; empty: it is not.
@@ -106,12 +103,10 @@ class ClientSockets {
   const CancelBounds cancels_;
   std::mutex mutex_;
   // Guarded by mutex_.
-  std::condition_variable changed_;
   std::vector<std::shared_ptr<ClientSocket>> by_file_;  // the newest that had the number
   absl::flat_hash_map<std::string, int> by_peer_;
   size_t next_ = 0;  // of by_file_, to be looked at
-  bool ended_ = false;
-  std::thread thread_;
+  Repeater looks_;   // suspended while there is no socket
 };
 
 }  // namespace holdfast::server

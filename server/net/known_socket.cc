@@ -19,6 +19,8 @@ uint64_t CookieOf(int file) {
 
 KnownSocket::KnownSocket(int file) : file_(file), cookie_(CookieOf(file)) {}
 
+bool KnownSocket::IsOpen() const { return CookieOf(file_) == cookie_; }
+
 bool KnownSocket::IfThere(const std::function<bool(int copy)>& use) const {
   const int copy = fcntl(file_, F_DUPFD_CLOEXEC, 0);
   if (copy < 0) return false;

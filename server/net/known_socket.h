@@ -15,6 +15,8 @@ class KnownSocket {
   explicit KnownSocket(int file);
 
   int file() const { return file_; }
+  // Whether the file is still that socket. Any thread.
+  bool IsOpen() const;
   // Calls it with a copy of the file, which is that socket however long it takes, and answers what
   // it does. False: the socket is gone. Any thread.
   bool IfThere(const std::function<bool(int copy)>& use) const;

@@ -17,6 +17,16 @@ Repeater::~Repeater() {
   thread_.join();
 }
 
+void Repeater::Suspend() {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  suspended_ = true;
+}
+
+void Repeater::Resume() {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  if (std::exchange(suspended_, false)) changed_.notify_one();
+}
+
 void Repeater::Run() {
   std::unique_lock<std::mutex> lock(mutex_);
   const auto pause = absl::ToChronoNanoseconds(pause_);
@@ -24,6 +34,7 @@ void Repeater::Run() {
     lock.unlock();
     call_();
     lock.lock();
+    changed_.wait(lock, [this] { return ended_ || !suspended_; });
   }
 }
 

@@ -20,6 +20,11 @@ class Repeater {
   Repeater(const Repeater&) = delete;
   Repeater& operator=(const Repeater&) = delete;
 
+  // From within a call: no other follows until Resume(), and the thread does not wake up.
+  void Suspend();
+  // Any thread. If it is suspended, the next call follows a whole pause later.
+  void Resume();
+
  private:
   void Run();
 
@@ -27,7 +32,8 @@ class Repeater {
   const std::function<void()> call_;
   std::mutex mutex_;
   std::condition_variable changed_;
-  bool ended_ = false;  // guarded by mutex_
+  bool ended_ = false;      // guarded by mutex_
+  bool suspended_ = false;  // guarded by mutex_
   std::thread thread_;
 };
 
