@@ -9,11 +9,11 @@
 namespace holdfast::redlock {
 namespace {
 
-// Who wanted the key at the same moment has given up by then what he got of it.
-constexpr absl::Duration kUntilOthersGaveUp = absl::Milliseconds(100);
-constexpr size_t kMostToMend = 10'000;
+// By then, rivals that voted at the same moment have undone their partial grants.
+constexpr absl::Duration kRepairDelay = absl::Milliseconds(100);
+constexpr size_t kMaxDelayedRepairs = 10'000;
 
-std::optional<StoreFailure> WhyNever(const AcquireOp& op) {
+std::optional<StoreFailure> Unsupported(const AcquireOp& op) {
   if (!IsKnown(op.mode)) return StoreFailure{StoreFailureKind::kOther, false, "unknown lock mode"};
   if (!RulesOf(op.mode).limited) return std::nullopt;
   return StoreFailure{
@@ -22,15 +22,15 @@ std::optional<StoreFailure> WhyNever(const AcquireOp& op) {
       "could together exceed the limit; use another store, such as redis://"};
 }
 
-// As the servers see it.
-AcquireOp AsAsked(const AcquireOp& op, bool is_heard) {
+// The request for each server. With watchers, this daemon publishes the grant, not the servers.
+AcquireOp ForServers(const AcquireOp& op, bool has_watchers) {
   AcquireOp asked = op;
-  if (auto* const attempt = asked.attempt()) attempt->silent = attempt->silent || is_heard;
+  if (auto* const attempt = asked.attempt()) attempt->silent = attempt->silent || has_watchers;
   if (auto* acquire = std::get_if<operation::Acquire>(&asked.operation)) acquire->will_agree = true;
   return asked;
 }
 
-RenewOp ToKeep(const AcquireOp& op, const Agreement& agreement) {
+RenewOp SecondRoundOf(const AcquireOp& op, const Agreement& agreement) {
   RenewOp keep{op.hold, absl::ZeroDuration(), op.mode, Agreed{agreement.token, agreement.count}};
   keep.hold.hold_id = agreement.hold_id;
   return keep;
@@ -50,8 +50,8 @@ bool IsSessionGrant(const AcquireOp& op, const Result& result) {
          std::holds_alternative<Granted>(result);
 }
 
-// What a vote may have taken there, now or when it comes, is to be given back.
-bool MayHaveTaken(const Result& result) {
+// Whether the vote has added a count on that server, or still may. A lost attempt must undo it.
+bool MayHaveAcquired(const Result& result) {
   const auto* granted = std::get_if<Granted>(&result);
   const auto* failure = std::get_if<StoreFailure>(&result);
   return (granted != nullptr && !granted->replayed) ||
@@ -81,7 +81,8 @@ bool IsKeptByHalf(const AcquireOp& op, const Votes& votes, const Members& member
 }  // namespace
 
 void Acquires::BeginRound(uint64_t request, AcquireOp op, bool repeated) {
-  if (auto never = WhyNever(op)) return coordinator_.Answer(request, *std::move(never));
+  if (auto unsupported = Unsupported(op))
+    return coordinator_.Answer(request, *std::move(unsupported));
   const uint64_t id = coordinator_.NewId();
   Attempt& attempt = *attempts_.emplace(id, std::make_unique<Attempt>()).first->second;
   attempt.request = request;
@@ -95,12 +96,12 @@ void Acquires::BeginRound(uint64_t request, AcquireOp op, bool repeated) {
   attempt.parts.assign(members_.size(), Part::kOpen);
   const HoldRef& hold = attempt.op.hold;
   coordinator_.OnAcquireBegun(hold);
-  mending_.Cancel(hold);
-  AcquireOp asked = AsAsked(attempt.op, notifications_.is_heard());
+  read_repair_.Cancel(hold);
+  AcquireOp asked = ForServers(attempt.op, notifications_.has_watchers());
   attempt.publishes = asked.attempt() != nullptr && !asked.attempt()->silent;
   turns_.Prepare(&asked);
   for (size_t i = 0; i < members_.size(); ++i) {
-    if (members_[i]->Owes(hold)) {
+    if (members_[i]->HasRetryFor(hold)) {
       attempt.votes.given.push_back({i, StoreFailure{StoreFailureKind::kUnreachable, false, ""}});
       continue;
     }
@@ -141,7 +142,7 @@ void Acquires::Consider(uint64_t id) {
       break;
   }
   // The responses have shown that a watch has begun.
-  const bool published = attempt.publishes && notifications_.is_heard();
+  const bool published = attempt.publishes && notifications_.has_watchers();
   if (published && !AdoptPublishedToken(attempt.votes, &attempt.agreement)) {
     return coordinator_.WaitForRest(id, attempt.votes);
   }
@@ -150,7 +151,7 @@ void Acquires::Consider(uint64_t id) {
     const auto vote = std::find_if(attempt.votes.given.begin(), attempt.votes.given.end(),
                                    [i](const Votes::Vote& one) { return one.member == i; });
     if (vote != attempt.votes.given.end()) JudgeVote(attempt, *vote);
-    // Also who has not answered, so that whatever follows there finds the right token.
+    // Also servers that have not voted yet, so that later requests there find the right token.
     if (attempt.parts[i] == Part::kOpen) AskToAgree(id, attempt, i);
   }
   SettleIfAgreed(id, attempt);
@@ -168,7 +169,7 @@ void Acquires::RestoreOrLose(uint64_t id, Attempt& attempt) {
   if (std::exchange(attempt.restoring, true)) return;
   // Only a reclaim states that the lease is valid.
   const Confirmation last{0, reclaims ? attempt.sent + op.lease : BootTime()};
-  mending_.Restore(op.hold, op.mode, votes, last, [this, id] { Repeat(id); });
+  read_repair_.Restore(op.hold, op.mode, votes, last, [this, id] { Repeat(id); });
 }
 
 void Acquires::Repeat(uint64_t id) {
@@ -193,11 +194,12 @@ void Acquires::JudgeVote(Attempt& attempt, const Votes::Vote& vote) {
   if (IsSessionGrant(op, vote.result)) {
     // A session has one hold for each owner of a key, and a quorum has another. So no attempt to
     // resume can rely on this one, and the full epoch is safe.
-    members_[vote.member]->Owe(UndoOf(op, std::get<Granted>(vote.result).hold_id, op.hold.epoch));
-  } else if (MayHaveTaken(vote.result)) {
-    members_[vote.member]->Owe(UndoOf(op, op.hold.hold_id, CleanupEpoch(op.hold.epoch)));
+    members_[vote.member]->SendWithRetry(
+        UndoOf(op, std::get<Granted>(vote.result).hold_id, op.hold.epoch));
+  } else if (MayHaveAcquired(vote.result)) {
+    members_[vote.member]->SendWithRetry(UndoOf(op, op.hold.hold_id, CleanupEpoch(op.hold.epoch)));
   }
-  MendSoon(attempt, vote.member);
+  RepairSoon(attempt, vote.member);
 }
 
 void Acquires::AskToAgree(uint64_t id, Attempt& attempt, size_t member) {
@@ -208,25 +210,25 @@ void Acquires::AskToAgree(uint64_t id, Attempt& attempt, size_t member) {
   }
   attempt.parts[member] = Part::kAsked;
   ++attempt.unanswered;
-  members_[member]->Ask(ToKeep(attempt.op, attempt.agreement),
+  members_[member]->Ask(SecondRoundOf(attempt.op, attempt.agreement),
                         [this, id, member](const Result& result) { OnAgreed(id, member, result); });
 }
 
-void Acquires::MendSoon(const Attempt& attempt, size_t lacking) {
-  // One that is down is mended by the first renewal after that.
-  if (!members_[lacking]->up() || to_mend_.size() >= kMostToMend) return;
+void Acquires::RepairSoon(const Attempt& attempt, size_t lacking) {
+  // A server that is down gets the hold with the first renewal after its return.
+  if (!members_[lacking]->up() || delayed_repairs_.size() >= kMaxDelayedRepairs) return;
   HoldRef hold = attempt.op.hold;
   hold.hold_id = attempt.agreement.hold_id;
-  if (!to_mend_.empty() && to_mend_.back().hold.hold_id == hold.hold_id) {
-    return to_mend_.back().lacking.push_back(lacking);
+  if (!delayed_repairs_.empty() && delayed_repairs_.back().hold.hold_id == hold.hold_id) {
+    return delayed_repairs_.back().lacking.push_back(lacking);
   }
   const std::vector<Votes::Vote>& given = attempt.votes.given;
   const auto source = std::find_if(given.begin(), given.end(), [&](const Votes::Vote& other) {
     const auto* has = std::get_if<Granted>(&other.result);
     return has != nullptr && has->hold_id == hold.hold_id;
   });
-  to_mend_.push_back(
-      {clock_.Now() + kUntilOthersGaveUp, std::move(hold), source->member, {lacking}});
+  delayed_repairs_.push_back(
+      {clock_.Now() + kRepairDelay, std::move(hold), source->member, {lacking}});
 }
 
 void Acquires::OnAgreed(uint64_t id, size_t member, const Result& result) {
@@ -238,7 +240,7 @@ void Acquires::OnAgreed(uint64_t id, size_t member, const Result& result) {
   attempt.parts[member] = agrees ? Part::kAgrees : Part::kOut;
   const auto* failure = std::get_if<StoreFailure>(&result);
   if (attempt.won && failure != nullptr && MayPass(failure->kind)) {
-    members_[member]->Owe(ToKeep(attempt.op, attempt.agreement));
+    members_[member]->SendWithRetry(SecondRoundOf(attempt.op, attempt.agreement));
   }
   SettleIfAgreed(id, attempt);
   ForgetIfOver(id);
@@ -260,7 +262,7 @@ void Acquires::SettleIfAgreed(uint64_t id, Attempt& attempt) {
   Votes votes = attempt.votes;
   votes.closed = false;
   votes.extra_wait = 2 * (clock_.Now() - attempt.sent);
-  attempt.agree_by = clock_.Now() + kPatience + votes.extra_wait;
+  attempt.agree_by = clock_.Now() + kSlowServerTimeout + votes.extra_wait;
   coordinator_.WaitForRest(id, votes);
 }
 
@@ -272,7 +274,7 @@ void Acquires::Win(Attempt& attempt) {
   }
   Granted granted = GrantOf(attempt.agreement, agreed);
   granted.note = Confirmation::Of(agreed, attempt.sent + granted.lease_remaining).ToNote();
-  notifications_.TellGranted(attempt.op, granted);
+  notifications_.PublishGrant(attempt.op, granted);
   turns_.OnGranted(attempt.op);
   End(attempt, granted);
 }
@@ -283,23 +285,23 @@ void Acquires::Lose(Attempt& attempt) {
   // Then no quorum has the hold, so no other attempt to resume has been granted it either.
   const bool outvoted = attempt.votes.count<Busy>() > members_.size() - attempt.votes.quorum();
   for (const Votes::Vote& vote : attempt.votes.given) {
-    if (MayHaveTaken(vote.result)) continue;
+    if (MayHaveAcquired(vote.result)) continue;
     undone[vote.member] = false;
     if (outvoted && IsSessionGrant(op, vote.result)) {
-      members_[vote.member]->Owe(
+      members_[vote.member]->SendWithRetry(
           UndoOf(op, std::get<Granted>(vote.result).hold_id, CleanupEpoch(op.hold.epoch)));
     }
   }
   const uint64_t epoch = outvoted ? op.hold.epoch : CleanupEpoch(op.hold.epoch);
   for (size_t i = 0; i < members_.size(); ++i) {
-    if (undone[i]) members_[i]->Owe(UndoOf(op, op.hold.hold_id, epoch));
+    if (undone[i]) members_[i]->SendWithRetry(UndoOf(op, op.hold.hold_id, epoch));
   }
   notifications_.NoteBlockers(op.hold.name, attempt.votes);
   Result refusal = attempt.granted
                        ? Result(StoreFailure{StoreFailureKind::kUnreachable, false,
                                              "too few servers were left to agree on the token"})
                        : RefusalOf(op, attempt.votes, coordinator_.Pause());
-  // Whatever was taken is given back, in front of all that is asked from now on.
+  // The undos precede all later requests, so only a reclaim may have left something behind.
   if (auto* failure = std::get_if<StoreFailure>(&refusal)) {
     failure->maybe_applied = failure->maybe_applied && op.is<operation::Reclaim>();
   }
@@ -346,9 +348,9 @@ void Acquires::Fail(uint64_t id) {
 }
 
 void Acquires::RepairDue(BootTime now) {
-  for (; next_repair() <= now; to_mend_.pop_front()) {
-    ToMend& one = to_mend_.front();
-    mending_.Begin(one.hold, one.source, std::move(one.lacking));
+  for (; next_repair() <= now; delayed_repairs_.pop_front()) {
+    DelayedRepair& one = delayed_repairs_.front();
+    read_repair_.Begin(one.hold, one.source, std::move(one.lacking));
   }
 }
 

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Acquires: one round in which the servers vote, and one in which a quorum agrees on the token.
+// Carries out an AcquireOp: one round in which the servers vote, and one in which a quorum stores
+// the agreed token and count. If no quorum grants it, all partial grants are undone. Each request
+// gets exactly one response. README.md says why this is safe.
 #pragma once
 
 #include <deque>
@@ -8,8 +10,8 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "src/store/redlock/mending.h"
 #include "src/store/redlock/notifications.h"
+#include "src/store/redlock/read_repair.h"
 #include "src/store/redlock/turns.h"
 
 namespace holdfast::redlock {
@@ -17,10 +19,10 @@ namespace holdfast::redlock {
 class Acquires {
  public:
   // Everything outlives it.
-  Acquires(const Members& members, Mending* mending, Notifications* notifications, Turns* turns,
-           const Clock& clock, Coordinator* coordinator)
+  Acquires(const Members& members, ReadRepair* read_repair, Notifications* notifications,
+           Turns* turns, const Clock& clock, Coordinator* coordinator)
       : members_(members),
-        mending_(*mending),
+        read_repair_(*read_repair),
         notifications_(*notifications),
         turns_(*turns),
         clock_(clock),
@@ -38,23 +40,23 @@ class Acquires {
 
   // Servers that missed a grant get it a moment later.
   BootTime next_repair() const {
-    return to_mend_.empty() ? BootTime::Infinite() : to_mend_.front().at;
+    return delayed_repairs_.empty() ? BootTime::Infinite() : delayed_repairs_.front().at;
   }
   void RepairDue(BootTime now);
 
  private:
   enum class Part { kOpen, kAsked, kAgrees, kOut };
   struct Attempt {
-    uint64_t request = 0;  // whose answer is due
+    uint64_t request = 0;  // the engine's request id
     AcquireOp op;
     Votes votes;
     bool publishes = false;  // each server that knows of a watch publishes its own grant
-    bool granted = false;    // by a quorum,
-    Agreement agreement;     // which is to agree on that:
+    bool granted = false;    // by a quorum, in the first round
+    Agreement agreement;     // what the second round stores
     std::vector<Part> parts;
     bool decided = false;
     bool won = false;
-    size_t unanswered = 0;  // questions of either round
+    size_t unanswered = 0;  // server requests of either round
     BootTime sent;
     BootTime agree_by = BootTime::Infinite();  // the second round is lost then
     // If too few servers have the hold of a takeover or reclaim, it is restored and the request
@@ -62,7 +64,7 @@ class Acquires {
     bool restoring = false;
     bool repeated = false;
   };
-  struct ToMend {
+  struct DelayedRepair {
     BootTime at;
     HoldRef hold;
     size_t source;
@@ -74,12 +76,13 @@ class Acquires {
   void Consider(uint64_t id);
   void RestoreOrLose(uint64_t id, Attempt& attempt);
   void Repeat(uint64_t id);
-  // Of one that a quorum has granted.
+  // Once a quorum has granted the attempt: records whether this server agrees, and undoes what
+  // differs.
   void JudgeVote(Attempt& attempt, const Votes::Vote& vote);
-  // Has the server keep what a quorum is to agree on.
+  // Sends the second round to one server.
   void AskToAgree(uint64_t id, Attempt& attempt, size_t member);
-  // Somebody else may have the key there for a moment.
-  void MendSoon(const Attempt& attempt, size_t lacking);
+  // The repair is delayed, because a rival's vote may hold the key there for a moment.
+  void RepairSoon(const Attempt& attempt, size_t lacking);
   void OnAgreed(uint64_t id, size_t member, const Result& result);
   void SettleIfAgreed(uint64_t id, Attempt& attempt);
   void Win(Attempt& attempt);
@@ -88,13 +91,13 @@ class Acquires {
   void ForgetIfOver(uint64_t id);
 
   const Members& members_;
-  Mending& mending_;
+  ReadRepair& read_repair_;
   Notifications& notifications_;
   Turns& turns_;
   const Clock& clock_;
   Coordinator& coordinator_;
   absl::flat_hash_map<uint64_t, std::unique_ptr<Attempt>> attempts_;
-  std::deque<ToMend> to_mend_;
+  std::deque<DelayedRepair> delayed_repairs_;
 };
 
 }  // namespace holdfast::redlock

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Requests other than acquires. They go to all servers, and a quorum decides in one round.
+// Requests other than acquires. They go to all servers, and a quorum decides in one round. If a
+// server fails a release or force-release that a quorum has carried out, it is retried there. A
+// renewal also repairs the servers that lack the hold.
 #pragma once
 
 #include <memory>
@@ -9,15 +11,16 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "src/store/redlock/coordinator.h"
-#include "src/store/redlock/mending.h"
+#include "src/store/redlock/read_repair.h"
 
 namespace holdfast::redlock {
 
 class Broadcasts {
  public:
   // Everything outlives it.
-  Broadcasts(const Members& members, Mending* mending, const Clock& clock, Coordinator* coordinator)
-      : members_(members), mending_(*mending), clock_(clock), coordinator_(*coordinator) {}
+  Broadcasts(const Members& members, ReadRepair* read_repair, const Clock& clock,
+             Coordinator* coordinator)
+      : members_(members), read_repair_(*read_repair), clock_(clock), coordinator_(*coordinator) {}
 
   void AskAll(StoreRequest request) { BeginRound(std::move(request), /*repeated=*/false); }
   // For the store's own use: the result goes to `done`, never from within the call.
@@ -31,14 +34,14 @@ class Broadcasts {
   void Fail(uint64_t id);
 
  private:
-  // A request that all were asked. It is kept until the last of them has answered.
-  struct Question {
+  // One request to all servers. It is kept until the last of them has responded.
+  struct Round {
     StoreRequest request;
     Member::Done on_result;  // null: the request is answered
     Votes votes;
     bool decided = false;
-    bool done = false;  // by a quorum, so that the others are to do it, too
-    std::optional<uint32_t> left = std::nullopt;  // of a hold, after a release
+    bool done = false;  // a quorum has carried it out, so the others must too
+    std::optional<uint32_t> left = std::nullopt;  // the hold's count after a release
     // Of a renewal. If the servers disagree, the hold is restored and the renewal repeated once.
     BootTime sent;
     Confirmation last;
@@ -49,18 +52,18 @@ class Broadcasts {
   void BeginRound(StoreRequest request, bool repeated, Member::Done on_result = nullptr);
   void Count(uint64_t id);
   void RepeatRenewal(uint64_t id);
-  void Answered(uint64_t id, size_t member, Result result);
-  void Decided(Question& question, Result result);
-  // The rest of them is to do as the quorum did.
-  void FollowUp(const Question& question, const Votes::Vote& late);
+  void OnVote(uint64_t id, size_t member, Result result);
+  void Decided(Round& round, Result result);
+  // Brings a server that failed or disagreed in line with the quorum.
+  void FollowUp(const Round& round, const Votes::Vote& late);
   void CorrectCount(const HoldRef& hold, size_t member, uint32_t count);
   void ForgetIfOver(uint64_t id);
 
   const Members& members_;
-  Mending& mending_;
+  ReadRepair& read_repair_;
   const Clock& clock_;
   Coordinator& coordinator_;
-  absl::flat_hash_map<uint64_t, std::unique_ptr<Question>> questions_;
+  absl::flat_hash_map<uint64_t, std::unique_ptr<Round>> rounds_;
 };
 
 }  // namespace holdfast::redlock

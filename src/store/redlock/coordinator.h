@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the parts of a Redlock ask of the store that owns them.
+// The services that the Redlock store (redlock.h) gives its parts: responses and events for the
+// engine, ids, timeouts for rounds, and the order of each key's requests.
 #pragma once
 
 #include <cstdint>
@@ -15,9 +16,9 @@ namespace holdfast::redlock {
 
 using Members = std::vector<std::unique_ptr<Member>>;
 
-// Once a quorum has answered, and has not settled it, so long do the others have. They are about as
-// far away, so it is much for one that works, and little for who waits.
-inline constexpr absl::Duration kPatience = absl::Milliseconds(100);
+// How long the other servers have once a quorum has responded without deciding the round. They are
+// about equally far away, so this is ample for a working server, and short for the client.
+inline constexpr absl::Duration kSlowServerTimeout = absl::Milliseconds(100);
 
 class Coordinator {
  public:

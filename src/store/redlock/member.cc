@@ -8,16 +8,16 @@
 namespace holdfast::redlock {
 namespace {
 
-// Beyond that a server is not reminded any more: what is left there ends with its lease.
-constexpr size_t kMaxDebts = 20'000;
+// Further requests are sent only once. What a failed one leaves on the server ends with its lease.
+constexpr size_t kMaxRetries = 20'000;
 
-Claim ClaimOf(const HoldRef& hold) { return {hold.name, hold.owner}; }
+OwnerKey OwnerKeyOf(const HoldRef& hold) { return {hold.name, hold.owner}; }
 
-Claim ClaimOf(const Op& op) {
-  if (const auto* release = std::get_if<ReleaseOp>(&op)) return ClaimOf(release->hold);
-  if (const auto* renewal = std::get_if<RenewOp>(&op)) return ClaimOf(renewal->hold);
+OwnerKey OwnerKeyOf(const Op& op) {
+  if (const auto* release = std::get_if<ReleaseOp>(&op)) return OwnerKeyOf(release->hold);
+  if (const auto* renewal = std::get_if<RenewOp>(&op)) return OwnerKeyOf(renewal->hold);
   const auto* force = std::get_if<ForceOp>(&op);
-  return force == nullptr ? Claim() : Claim{force->name, ""};
+  return force == nullptr ? OwnerKey() : OwnerKey{force->name, ""};
 }
 
 }  // namespace
@@ -40,7 +40,7 @@ void Member::Flush() {
 
 void Member::Stop() {
   store_->Stop();
-  asked_.clear();
+  in_flight_.clear();
   rejected_.clear();
 }
 
@@ -49,21 +49,21 @@ void Member::Ask(Op op, Done done) {
   // Nothing overtakes a rejected request, which may have to be repeated first.
   if (lagging_ || !rejected_.empty()) return rejected_.push_back(std::move(done));
   const uint64_t id = next_id_++;
-  asked_[id] = std::move(done);
+  in_flight_[id] = std::move(done);
   store_->Submit({id, std::move(op)});
 }
 
-void Member::Tell(Op op) {
+void Member::Post(Op op) {
   if (lagging_ && std::holds_alternative<TellOp>(op)) return;
   store_->Submit({next_id_++, std::move(op)});
   has_unsent_ = true;
 }
 
 void Member::OnStoreReply(StoreReply reply) {
-  const auto it = asked_.find(reply.id);
-  if (it == asked_.end()) return;
+  const auto it = in_flight_.find(reply.id);
+  if (it == in_flight_.end()) return;
   const Done done = std::move(it->second);
-  asked_.erase(it);
+  in_flight_.erase(it);
   done(std::move(reply.result));
 }
 
@@ -76,7 +76,7 @@ void Member::OnStoreEvent(StoreEvent event) {
   }
   if (event.kind == StoreEvent::Kind::kGrace) grace_until_ = clock_.Now() + event.remaining;
   if (event.kind == StoreEvent::Kind::kAudience) watched_ = event.watched;
-  if (event.kind == StoreEvent::Kind::kUp) RetryOwed();
+  if (event.kind == StoreEvent::Kind::kUp) ResendFailed();
   owner_->OnMemberEvent(index_, std::move(event));
 }
 
@@ -84,41 +84,41 @@ absl::Duration Member::grace() const {
   return std::max(grace_until_ - clock_.Now(), absl::ZeroDuration());
 }
 
-void Member::Owe(Op op) {
-  if (debts_ >= kMaxDebts) return Ask(std::move(op), [](const Result&) {});
-  ++debts_;
-  Send(std::make_shared<Debt>(Debt{std::move(op), clock_.Now() + longest_lease_}));
+void Member::SendWithRetry(Op op) {
+  if (retries_ >= kMaxRetries) return Ask(std::move(op), [](const Result&) {});
+  ++retries_;
+  Send(std::make_shared<Retry>(Retry{std::move(op), clock_.Now() + longest_lease_}));
 }
 
-bool Member::Owes(const HoldRef& hold) const {
-  return !claims_.empty() && claims_.contains(ClaimOf(hold));
+bool Member::HasRetryFor(const HoldRef& hold) const {
+  return !failed_owners_.empty() && failed_owners_.contains(OwnerKeyOf(hold));
 }
 
-void Member::Send(std::shared_ptr<Debt> debt) {
-  Op op = debt->op;
+void Member::Send(std::shared_ptr<Retry> retry) {
+  Op op = retry->op;
   Ask(std::move(op),
-      [this, debt = std::move(debt)](const Result& result) { OnPaid(debt, result); });
+      [this, retry = std::move(retry)](const Result& result) { OnRetryResult(retry, result); });
 }
 
-void Member::OnPaid(const std::shared_ptr<Debt>& debt, const Result& result) {
+void Member::OnRetryResult(const std::shared_ptr<Retry>& retry, const Result& result) {
   const auto* failure = std::get_if<StoreFailure>(&result);
-  if (failure == nullptr || !MayPass(failure->kind) || clock_.Now() >= debt->until) {
-    --debts_;
+  if (failure == nullptr || !MayPass(failure->kind) || clock_.Now() >= retry->until) {
+    --retries_;
     pause_ = absl::ZeroDuration();
     return;
   }
-  if (auto* release = std::get_if<ReleaseOp>(&debt->op)) release->repeated = true;
-  ++claims_[ClaimOf(debt->op)];
-  unpaid_.push_back(debt);
+  if (auto* release = std::get_if<ReleaseOp>(&retry->op)) release->repeated = true;
+  ++failed_owners_[OwnerKeyOf(retry->op)];
+  failed_.push_back(retry);
   if (!up_ || !retry_at_.is_infinite()) return;  // else with the next kUp
   pause_ = std::clamp(2 * pause_, limits::kFirstRefusalPause, limits::kMaxRefusalPause);
   retry_at_ = clock_.Now() + pause_;
 }
 
-void Member::RetryOwed() {
+void Member::ResendFailed() {
   retry_at_ = BootTime::Infinite();
-  claims_.clear();
-  for (std::shared_ptr<Debt>& debt : std::exchange(unpaid_, {})) Send(std::move(debt));
+  failed_owners_.clear();
+  for (std::shared_ptr<Retry>& retry : std::exchange(failed_, {})) Send(std::move(retry));
 }
 
 }  // namespace holdfast::redlock

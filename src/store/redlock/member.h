@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// One of the servers: what it is asked, what it is owed, and how it is.
-//
-// Nothing here calls back from within Ask() or Owe().
+// One server of a Redlock: its health, its requests in flight, and the requests that are retried
+// until it has carried them out, such as releases. Retries are bounded in number, and end after the
+// longest lease. No callback is made from within Ask() or SendWithRetry().
 #pragma once
 
 #include <cstdint>
@@ -21,14 +21,14 @@ namespace holdfast::redlock {
 using Op = decltype(StoreRequest::op);
 using Result = decltype(StoreReply::result);
 
-// All that one owner has of a key.
-struct Claim {
+// The unit whose requests must stay in order on a server.
+struct OwnerKey {
   KeyName name;
   std::string owner;
 
-  friend bool operator==(const Claim&, const Claim&) = default;
+  friend bool operator==(const OwnerKey&, const OwnerKey&) = default;
   template <typename H>
-  friend H AbslHashValue(H h, const Claim& claim) {
+  friend H AbslHashValue(H h, const OwnerKey& claim) {
     return H::combine(std::move(h), claim.name, claim.owner);
   }
 };
@@ -37,15 +37,14 @@ class Member final : private StoreListener {
  public:
   using Done = std::function<void(Result)>;
 
-  // Of whatever happens at a server. `up` and the grace are known anew by then.
+  // Receives the server's events. up() and grace() already reflect each.
   class Owner {
    public:
     virtual ~Owner() = default;
     virtual void OnMemberEvent(size_t member, StoreEvent event) = 0;
   };
 
-  // `clock` and `owner` outlive it. `longest_lease`: no hold stays there for longer that nobody
-  // renews.
+  // `clock` and `owner` outlive it. A hold that is not renewed expires within `longest_lease`.
   Member(size_t index, std::unique_ptr<Store> store, absl::Duration longest_lease,
          const Clock& clock, Owner* owner);
 
@@ -57,40 +56,41 @@ class Member final : private StoreListener {
 
   // Goes out with the next Flush().
   void Ask(Op op, Done done);
-  void Tell(Op op);  // has no answer
+  void Post(Op op);  // for requests without a response
   bool has_unsent() const { return has_unsent_; }
-  size_t backlog() const { return asked_.size(); }
+  size_t backlog() const { return in_flight_.size(); }
   // While it is set, requests fail without being sent.
   void set_lagging(bool lagging) { lagging_ = lagging; }
 
-  // Gives something back there, and repeats that until it is done or over by itself.
-  void Owe(Op op);
-  // Whether something of that is still to be sent again. Until then the owner cannot be asked for
-  // there: what he takes might be given back by it.
-  bool Owes(const HoldRef& hold) const;
-  // Sends again what is due; infinite: nothing will be before the next kUp.
-  void RetryOwed();
+  // Sends the request, and retries it after transient failures, for up to the longest lease.
+  void SendWithRetry(Op op);
+  // Whether a request for this owner and key awaits its retry. Until then the caller must send no
+  // other for them, because a retried release could remove a newer grant.
+  bool HasRetryFor(const HoldRef& hold) const;
+  // Resends the failed requests. Call it at retry_at(), which is infinite if none is due before the
+  // next kUp.
+  void ResendFailed();
   BootTime retry_at() const { return retry_at_; }
 
   bool up() const { return up_; }
-  bool is_known_down() const { return down_; }  // else it may be about to come
+  bool is_known_down() const { return down_; }  // false while it first connects
   // As of the last connection; empty: unknown.
   const SharedText& server_id() const { return server_id_; }
   bool watched() const { return watched_; }
-  // How long it grants nothing new.
+  // What remains of its grace period.
   absl::Duration grace() const;
   void EndGrace() { store_->EndGrace(); }
 
  private:
-  struct Debt {
+  struct Retry {
     Op op;
     BootTime until;
   };
 
   void OnStoreReply(StoreReply reply) override;
   void OnStoreEvent(StoreEvent event) override;
-  void Send(std::shared_ptr<Debt> debt);
-  void OnPaid(const std::shared_ptr<Debt>& debt, const Result& result);
+  void Send(std::shared_ptr<Retry> retry);
+  void OnRetryResult(const std::shared_ptr<Retry>& retry, const Result& result);
 
   const size_t index_;
   const std::unique_ptr<Store> store_;
@@ -105,13 +105,13 @@ class Member final : private StoreListener {
   SharedText server_id_;
   BootTime grace_until_;
   uint64_t next_id_ = 1;
-  absl::flat_hash_map<uint64_t, Done> asked_;
-  std::vector<Done> rejected_;                 // they fail with the next Flush()
-  std::vector<std::shared_ptr<Debt>> unpaid_;  // to be sent again
-  absl::flat_hash_map<Claim, size_t> claims_;  // of those, how many
-  size_t debts_ = 0;                           // all of them
+  absl::flat_hash_map<uint64_t, Done> in_flight_;
+  std::vector<Done> rejected_;                           // they fail with the next Flush()
+  std::vector<std::shared_ptr<Retry>> failed_;           // failed, and not resent yet
+  absl::flat_hash_map<OwnerKey, size_t> failed_owners_;  // counts of `failed_`
+  size_t retries_ = 0;                                   // failed or in flight
   BootTime retry_at_ = BootTime::Infinite();
-  absl::Duration pause_;  // since it refuses
+  absl::Duration pause_;  // the current backoff
 };
 
 }  // namespace holdfast::redlock

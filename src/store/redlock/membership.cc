@@ -17,7 +17,7 @@ constexpr int kExchangesPerTerm = 10;
 constexpr size_t kIdsPerServer = 4;
 // The slowest server may be the only one with a conflicting list. So it gets this long in each
 // phase after a quorum, and the round trips that a new connection takes.
-constexpr absl::Duration kPatienceInPhase = absl::Seconds(1);
+constexpr absl::Duration kPhaseTimeout = absl::Seconds(1);
 constexpr int kRoundTripsToConnect = 8;
 
 std::string ConflictText(const ServerList& theirs, size_t shared) {
@@ -80,7 +80,9 @@ bool Membership::Advance(bool may_join) {
   }
   if (joined() && PublishedUntil() <= now) Enter(Phase::kReading);
 
-  due_ = joined() ? PublishedUntil() : patience_ends_ > now ? patience_ends_ : BootTime::Infinite();
+  due_ = joined()                ? PublishedUntil()
+         : phase_deadline_ > now ? phase_deadline_
+                                 : BootTime::Infinite();
   for (size_t i = 0; i < servers_.size(); ++i) {
     if (!members_[i]->up() || servers_[i].in_flight > 0) continue;
     if (servers_[i].next_exchange <= now) Exchange(i, now);
@@ -95,7 +97,7 @@ void Membership::Enter(Phase phase) {
   phase_ = phase;
   if (joined()) return;
   ++phases_entered_;
-  patience_ends_ = BootTime::Infinite();
+  phase_deadline_ = BootTime::Infinite();
   for (Server& server : servers_) {
     server.outcome.reset();
     server.next_exchange = BootTime();
@@ -198,13 +200,13 @@ std::optional<absl::Status> Membership::PhaseOutcome(BootTime now) {
     failure.Update(*outcome);
   }
   if (completed < QuorumOf(servers_.size())) {
-    patience_ends_ = BootTime::Infinite();
+    phase_deadline_ = BootTime::Infinite();
     return awaits_more || failure.ok() ? std::nullopt : std::optional(failure);
   }
-  if (patience_ends_.is_infinite()) {
-    patience_ends_ = now + kPatienceInPhase + kRoundTripsToConnect * round_trip;
+  if (phase_deadline_.is_infinite()) {
+    phase_deadline_ = now + kPhaseTimeout + kRoundTripsToConnect * round_trip;
   }
-  return awaits_more && now < patience_ends_ ? std::nullopt : std::optional(absl::OkStatus());
+  return awaits_more && now < phase_deadline_ ? std::nullopt : std::optional(absl::OkStatus());
 }
 
 BootTime Membership::PublishedUntil() const {

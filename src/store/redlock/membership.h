@@ -81,7 +81,7 @@ class Membership {
   uint64_t phases_entered_ = 0;
   BootTime due_ = BootTime::Infinite();
   // Set once a quorum has completed this phase: until when the other servers are awaited.
-  BootTime patience_ends_ = BootTime::Infinite();
+  BootTime phase_deadline_ = BootTime::Infinite();
   std::string obstacle_;
   std::string entry_name_;
   std::vector<Server> servers_;

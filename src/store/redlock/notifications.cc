@@ -11,9 +11,8 @@ void Notifications::Subscribe(const KeyName& name) {
   subscribed_.insert_or_assign(name, std::vector<bool>(members_.size(), true));
 }
 
-// A server that did not stand in the way of the last attempt has nothing to tell: there somebody
-// else gave up what he had for a moment, and if all who wait tried again for that, they would wake
-// each other without end.
+// A server that granted the last attempt is ignored. Its wake-ups only report the undos of partial
+// grants, and if every waiter retried for those, they would wake each other without end.
 void Notifications::NoteBlockers(const KeyName& name, const Votes& votes) {
   const auto it = subscribed_.find(name);
   if (it == subscribed_.end()) return;
@@ -36,7 +35,7 @@ void Notifications::OnWake(size_t member, StoreEvent event) {
   coordinator_.Emit(std::move(event));
 }
 
-void Notifications::MindAudience() {
+void Notifications::UpdateAudience() {
   const bool watched = std::any_of(members_.begin(), members_.end(),
                                    [](const auto& member) { return member->watched(); });
   if (std::exchange(audience_, watched) == watched) return;
@@ -45,21 +44,22 @@ void Notifications::MindAudience() {
   coordinator_.Emit(std::move(event));
 }
 
-// The servers cannot: a grant is one only now, and has its token from all of them together.
-void Notifications::TellGranted(const AcquireOp& op, const Granted& granted) {
+// The servers cannot publish it: only this daemon knows that a quorum has granted it, and with
+// which token.
+void Notifications::PublishGrant(const AcquireOp& op, const Granted& granted) {
   const bool is_new = granted.hold_count == 1 && !granted.replayed && op.attempt() != nullptr;
-  if (!is_heard() || !is_new || op.attempt()->silent) return;
-  KeyNews news;
-  news.kind = KeyNews::Kind::kGranted;
-  news.name = op.hold.name;
-  news.owner = op.hold.owner;
-  news.hold_id = granted.hold_id;
-  news.session = op.hold.session;
-  news.mode = granted.mode;
-  news.token = granted.token;
-  news.note = op.note;
-  news.lease = granted.lease_remaining;
-  for (const std::unique_ptr<Member>& member : members_) member->Tell(TellOp{news});
+  if (!has_watchers() || !is_new || op.attempt()->silent) return;
+  KeyNews watch_event;
+  watch_event.kind = KeyNews::Kind::kGranted;
+  watch_event.name = op.hold.name;
+  watch_event.owner = op.hold.owner;
+  watch_event.hold_id = granted.hold_id;
+  watch_event.session = op.hold.session;
+  watch_event.mode = granted.mode;
+  watch_event.token = granted.token;
+  watch_event.note = op.note;
+  watch_event.lease = granted.lease_remaining;
+  for (const std::unique_ptr<Member>& member : members_) member->Post(TellOp{watch_event});
 }
 
 void Notifications::Resubscribe(size_t member) {
@@ -70,7 +70,7 @@ void Notifications::Resubscribe(size_t member) {
 
 void Notifications::Unsubscribe(const KeyName& name) {
   subscribed_.erase(name);
-  for (const std::unique_ptr<Member>& member : members_) member->Tell(UnsubscribeOp{name});
+  for (const std::unique_ptr<Member>& member : members_) member->Post(UnsubscribeOp{name});
 }
 
 void Notifications::Clear() {

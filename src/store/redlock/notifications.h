@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Wake-ups, which come from any server, and the watch events that this daemon has to publish.
+// Forwards the servers' wake-ups to the engine, tracks whether any daemon watches, and publishes
+// this daemon's grants as watch events. A wake-up is only a reason to try again: it can be repeated
+// or lost.
 #pragma once
 
 #include <vector>
@@ -27,12 +29,12 @@ class Notifications {
   void Clear();
 
   void Resubscribe(size_t member);
-  void MindAudience();
+  void UpdateAudience();
   void OnWake(size_t member, StoreEvent event);
 
   // Whether any daemon watches.
-  bool is_heard() const { return audience_ || !watches_.empty(); }
-  void TellGranted(const AcquireOp& op, const Granted& granted);
+  bool has_watchers() const { return audience_ || !watches_.empty(); }
+  void PublishGrant(const AcquireOp& op, const Granted& granted);
 
  private:
   const Members& members_;

@@ -10,18 +10,17 @@
 namespace holdfast::redlock {
 namespace {
 
-// A server that is asked from within a turn may answer at once, and be asked again for that.
-constexpr int kMaxRoundsPerTurn = 8;
+// A server may respond within Flush(), which can cause further requests. This bounds the repeats.
+constexpr int kMaxRoundsPerFlush = 8;
 // Estimates of a grace period's end that differ by less are the same one.
 constexpr absl::Duration kGraceTolerance = absl::Milliseconds(50);
-// Those who split the votes between them try again at different times: an attempt takes a few
-// milliseconds.
+// Rivals that have split a vote retry after different pauses. An attempt takes a few milliseconds.
 constexpr int64_t kShortestPauseMs = 5;
 constexpr int64_t kLongestPauseMs = 50;
 // A server with this many more open requests than a quorum has gets no more until it catches up.
 constexpr size_t kLongestLag = 10'000;
 
-// Null: it is about no key, or does not care for the order.
+// Null if the request has no key, or needs no order.
 const KeyName* NameOf(const Op& op) {
   return std::visit(
       [](const auto& one) -> const KeyName* {
@@ -36,7 +35,8 @@ const KeyName* NameOf(const Op& op) {
       op);
 }
 
-// Names two members that are one server process, which would have two votes; empty: there are none.
+// An error message if two members are one server process, which would have two votes. Otherwise
+// empty.
 std::string FindDuplicate(const Members& members) {
   for (size_t i = 0; i < members.size(); ++i) {
     const SharedText& id = members[i]->server_id();
@@ -57,15 +57,15 @@ Redlock::Redlock(RedlockOptions options, std::vector<std::unique_ptr<Store>> ser
     : options_(std::move(options)),
       clock_(*options_.clock),
       membership_(members_, options_),
-      mending_(members_, clock_, this),
-      broadcasts_(members_, &mending_, clock_, this),
+      read_repair_(members_, clock_, this),
+      broadcasts_(members_, &read_repair_, clock_, this),
       listings_(members_, &broadcasts_, this),
       watches_(members_, &broadcasts_, clock_, this),
       notifications_(members_, watches_, this),
       turns_(members_, options_),
-      acquires_(members_, &mending_, &notifications_, &turns_, clock_, this),
+      acquires_(members_, &read_repair_, &notifications_, &turns_, clock_, this),
       alarm_(make_alarm([this] { OnAlarm(); })),
-      life_(absl::StrFormat("q%016x.", options_.random())) {
+      op_prefix_(absl::StrFormat("q%016x.", options_.random())) {
   Member::Owner* const owner = this;
   for (std::unique_ptr<Store>& server : servers) {
     if (Directory* const directory = server->directory()) directory_.Add(directory);
@@ -106,11 +106,11 @@ std::string Redlock::Describe() const {
 
 void Redlock::Flush() {
   if (listener_ == nullptr) return;
-  MindMembership();
-  MindBacklogs();
-  MindGrace();
+  UpdateMembership();
+  UpdateLagging();
+  UpdateGrace();
   for (StoreRequest& request : std::exchange(queue_, {})) Begin(std::move(request));
-  for (int round = 0; round == 0 || (round < kMaxRoundsPerTurn && AnyUnsent()); ++round) {
+  for (int round = 0; round == 0 || (round < kMaxRoundsPerFlush && AnyUnsent()); ++round) {
     for (const std::unique_ptr<Member>& member : members_) member->Flush();
   }
   SetAlarm();
@@ -121,7 +121,7 @@ bool Redlock::AnyUnsent() const {
                      [](const auto& member) { return member->has_unsent(); });
 }
 
-bool Redlock::Lane::MayBePassedBy(const Op& op) const {
+bool Redlock::KeyBacklog::MayBePassedBy(const Op& op) const {
   const auto* renewal = std::get_if<RenewOp>(&op);
   if (renewal == nullptr || renewal->hold.owner == owner) return false;
   const auto concerns_hold = [&](const auto& earlier) {
@@ -137,35 +137,35 @@ bool Redlock::Lane::MayBePassedBy(const Op& op) const {
 
 void Redlock::Begin(StoreRequest request) {
   const KeyName* const name = NameOf(request.op);
-  const auto lane = name == nullptr ? lanes_.end() : lanes_.find(*name);
-  if (lane != lanes_.end() && !lane->second.MayBePassedBy(request.op)) {
-    lane->second.waiting.push_back(std::move(request));
+  const auto backlog = name == nullptr ? backlogs_.end() : backlogs_.find(*name);
+  if (backlog != backlogs_.end() && !backlog->second.MayBePassedBy(request.op)) {
+    backlog->second.waiting.push_back(std::move(request));
     return;
   }
-  Carry(std::move(request));
+  Dispatch(std::move(request));
   Proceed();
 }
 
 void Redlock::Proceed() {
-  while (!decided_lanes_.empty()) {
-    const KeyName name = std::move(decided_lanes_.back());
-    decided_lanes_.pop_back();
-    for (auto lane = lanes_.find(name); lane != lanes_.end() && !lane->second.acquires;
-         lane = lanes_.find(name)) {
-      if (lane->second.waiting.empty()) {
-        lanes_.erase(lane);
+  while (!decided_keys_.empty()) {
+    const KeyName name = std::move(decided_keys_.back());
+    decided_keys_.pop_back();
+    for (auto backlog = backlogs_.find(name);
+         backlog != backlogs_.end() && !backlog->second.acquires; backlog = backlogs_.find(name)) {
+      if (backlog->second.waiting.empty()) {
+        backlogs_.erase(backlog);
         break;
       }
-      StoreRequest next = std::move(lane->second.waiting.front());
-      lane->second.waiting.pop_front();
-      Carry(std::move(next));
+      StoreRequest next = std::move(backlog->second.waiting.front());
+      backlog->second.waiting.pop_front();
+      Dispatch(std::move(next));
     }
   }
 }
 
-void Redlock::Carry(StoreRequest request) {
-  // No server's grace ends early: a promoted replica would be one of which nobody knows what it has
-  // lost.
+void Redlock::Dispatch(StoreRequest request) {
+  // No server's grace period ends early, because nobody knows what a promoted replica among them
+  // has lost.
   if (std::holds_alternative<ReclaimedOp>(request.op)) return;
   if (!up_) {
     if (!HasAnswer(request)) return;
@@ -183,7 +183,7 @@ void Redlock::Carry(StoreRequest request) {
   if (const auto* op = std::get_if<WatchOp>(&request.op)) return watches_.Watch(request.id, *op);
   if (const auto* op = std::get_if<UnwatchOp>(&request.op)) return watches_.Unwatch(*op);
   if (const auto* tell = std::get_if<TellOp>(&request.op)) {
-    for (const std::unique_ptr<Member>& member : members_) member->Tell(*tell);
+    for (const std::unique_ptr<Member>& member : members_) member->Post(*tell);
     return;
   }
   if (const auto* unsubscribe = std::get_if<UnsubscribeOp>(&request.op)) {
@@ -197,29 +197,30 @@ void Redlock::Carry(StoreRequest request) {
     if (pass_on->kind == PassOnOp::Kind::kUnclaimed) {
       return Answer(request.id, Released{.freed = true, .kept_for = {}});
     }
-    // The servers know none of the engine's places. It also means that a writer has given up.
+    // The servers have none of the engine's queue entries. Leaving also means that a writer has
+    // given up.
     pass_on->kind = PassOnOp::Kind::kWriterGone;
     pass_on->place = {};
   }
   if (const auto* force = std::get_if<ForceOp>(&request.op)) {
-    mending_.NoteForced(force->name, force->hold_id, SlowestResponse(options_.max_lease));
+    read_repair_.NoteForced(force->name, force->hold_id, SlowestResponse(options_.max_lease));
   }
   if (auto* release = std::get_if<ReleaseOp>(&request.op)) {
-    mending_.Cancel(release->hold);
+    read_repair_.Cancel(release->hold);
     if (release->op_id.empty() && release->kind == ReleaseKind::kOne) release->op_id = NewOp();
   }
   broadcasts_.AskAll(std::move(request));
 }
 
 void Redlock::OnAcquireBegun(const HoldRef& hold) {
-  Lane& lane = lanes_[hold.name];
-  lane.acquires = true;
-  lane.owner = hold.owner;
+  KeyBacklog& backlog = backlogs_[hold.name];
+  backlog.acquires = true;
+  backlog.owner = hold.owner;
 }
 
 void Redlock::OnAcquireDecided(const KeyName& name) {
-  lanes_[name].acquires = false;
-  decided_lanes_.push_back(name);
+  backlogs_[name].acquires = false;
+  decided_keys_.push_back(name);
 }
 
 void Redlock::OnMemberEvent(size_t member, StoreEvent event) {
@@ -228,13 +229,13 @@ void Redlock::OnMemberEvent(size_t member, StoreEvent event) {
       membership_.OnServerChanged(member);
       notifications_.Resubscribe(member);
       grace_detail_ = last_change_ = event.detail;
-      MindHealth();
+      UpdateHealth();
       return watches_.OnServerChanged(member);
     case StoreEvent::Kind::kDown:
       membership_.OnServerChanged(member);
       grace_detail_ = last_change_ = absl::StrCat(members_[member]->Describe(), ": ", event.detail);
-      MindHealth();
-      notifications_.MindAudience();
+      UpdateHealth();
+      notifications_.UpdateAudience();
       return watches_.OnServerChanged(member);
     case StoreEvent::Kind::kGrace:
       grace_detail_ = event.detail;
@@ -242,21 +243,21 @@ void Redlock::OnMemberEvent(size_t member, StoreEvent event) {
     case StoreEvent::Kind::kWake:
       return notifications_.OnWake(member, std::move(event));
     case StoreEvent::Kind::kForced:
-      mending_.NoteForced(event.name, event.hold_id, SlowestResponse(options_.max_lease));
+      read_repair_.NoteForced(event.name, event.hold_id, SlowestResponse(options_.max_lease));
       return Emit(std::move(event));
-    case StoreEvent::Kind::kForgot:  // those who have holds renew them, and so put them back there
+    case StoreEvent::Kind::kForgot:  // renewals restore the holds on that server
       membership_.OnServerChanged(member);
       if (started_) Emit(std::move(event));
       return;
     case StoreEvent::Kind::kNews:
     case StoreEvent::Kind::kNewsMissed:
-      return watches_.OnNews(member, std::move(event));
+      return watches_.OnWatchEvent(member, std::move(event));
     case StoreEvent::Kind::kAudience:
-      return notifications_.MindAudience();
+      return notifications_.UpdateAudience();
   }
 }
 
-void Redlock::MindHealth() {
+void Redlock::UpdateHealth() {
   const auto is_up = [](const auto& member) { return member->up(); };
   const auto ups = static_cast<size_t>(std::count_if(members_.begin(), members_.end(), is_up));
   const size_t quorum = QuorumOf(members_.size());
@@ -277,18 +278,18 @@ void Redlock::MindHealth() {
     why_down_ = obstacle.empty() ? "this daemon's server list is being published" : obstacle;
     if (obstacle.empty() && !up_) return;
   } else if (downs <= members_.size() - quorum) {
-    return;  // the others are about to come
+    return;  // the others are still connecting
   }
   if (std::exchange(up_, false)) FailAll();
   Emit({StoreEvent::Kind::kDown, {}, {}, why_down_});
 }
 
-void Redlock::MindMembership() {
+void Redlock::UpdateMembership() {
   if (clock_.Now() < membership_.due()) return;
-  if (membership_.Advance(/*may_join=*/FindDuplicate(members_).empty())) MindHealth();
+  if (membership_.Advance(/*may_join=*/FindDuplicate(members_).empty())) UpdateHealth();
 }
 
-void Redlock::MindBacklogs() {
+void Redlock::UpdateLagging() {
   for (const std::unique_ptr<Member>& member : members_) {
     const auto far_ahead = std::ranges::count_if(members_, [&](const auto& other) {
       return other->up() && other->backlog() + kLongestLag <= member->backlog();
@@ -297,9 +298,8 @@ void Redlock::MindBacklogs() {
   }
 }
 
-// A server that comes up says a little later that it is in its grace period, so this is looked at
-// once a turn.
-void Redlock::MindGrace() {
+// A server reports its grace period shortly after kUp, so this runs once in each loop iteration.
+void Redlock::UpdateGrace() {
   if (!up_ || !grace_detail_.has_value()) return;
   const std::string detail = *std::exchange(grace_detail_, std::nullopt);
   std::vector<absl::Duration> graces;
@@ -334,29 +334,29 @@ void Redlock::FailAll() {
 
 void Redlock::WaitForRest(uint64_t id, const Votes& votes) {
   if (votes.meaningful() >= votes.quorum() && !votes.closed) {
-    patience_.emplace(clock_.Now() + kPatience + votes.extra_wait, id);
+    round_timeouts_.emplace(clock_.Now() + kSlowServerTimeout + votes.extra_wait, id);
   }
 }
 
 void Redlock::OnAlarm() {
   const BootTime now = clock_.Now();
-  while (!patience_.empty() && patience_.begin()->first <= now) {
-    const uint64_t id = patience_.begin()->second;
-    patience_.erase(patience_.begin());
+  while (!round_timeouts_.empty() && round_timeouts_.begin()->first <= now) {
+    const uint64_t id = round_timeouts_.begin()->second;
+    round_timeouts_.erase(round_timeouts_.begin());
     acquires_.Close(id);
     broadcasts_.Close(id);
   }
   acquires_.RepairDue(now);
   watches_.Advance(now);
   for (const std::unique_ptr<Member>& member : members_) {
-    if (member->retry_at() <= now) member->RetryOwed();
+    if (member->retry_at() <= now) member->ResendFailed();
   }
   Proceed();
   SetAlarm();
 }
 
 void Redlock::SetAlarm() {
-  BootTime next = patience_.empty() ? BootTime::Infinite() : patience_.begin()->first;
+  BootTime next = round_timeouts_.empty() ? BootTime::Infinite() : round_timeouts_.begin()->first;
   next = std::min({next, acquires_.next_repair(), membership_.due(), watches_.due()});
   for (const std::unique_ptr<Member>& member : members_) next = std::min(next, member->retry_at());
   if (next.is_infinite() || alarm_ == nullptr) return;
@@ -371,7 +371,7 @@ void Redlock::Emit(StoreEvent event) {
   if (listener_ != nullptr) listener_->OnStoreEvent(std::move(event));
 }
 
-std::string Redlock::NewOp() { return absl::StrCat(life_, next_id_++); }
+std::string Redlock::NewOp() { return absl::StrCat(op_prefix_, next_id_++); }
 
 absl::Duration Redlock::Pause() const {
   const auto spread = static_cast<uint64_t>(kLongestPauseMs - kShortestPauseMs) * 1000;

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The store itself (redlock_store.h says what it promises): asks all servers, and answers when a
-// quorum has.
+// The Redlock store; redlock_store.h has its contract. It owns the parts, routes each request to
+// one of them, and reports the store as up while a quorum is.
 //
-// Requests of one key are begun in their order, and none while an acquire of that key is not
-// decided, which may take a second round. Only a renewal passes other owners' requests. A server
-// carries out what it is asked in the order in which it is asked, so what is undone or agreed on
-// there comes after what it is about, also where the answer is late.
+// A key's requests start in the order of submission, and none starts while an acquire of that key
+// is undecided, which can take two rounds. Only a renewal overtakes other owners' requests. Each
+// server applies requests in order, so an undo or a second round follows its vote there, even if
+// the vote's response is late.
 #pragma once
 
 #include <cstdint>
@@ -47,8 +47,8 @@ class Redlock final : public Store, private Member::Owner, private Coordinator {
   void Stop() override;
 
  private:
-  // What waits behind an acquire of the same key.
-  struct Lane {
+  // The requests that wait behind an undecided acquire of the same key.
+  struct KeyBacklog {
     bool acquires = true;
     SharedText owner;  // of that acquire
     std::deque<StoreRequest> waiting;
@@ -57,13 +57,13 @@ class Redlock final : public Store, private Member::Owner, private Coordinator {
   };
 
   void Begin(StoreRequest request);
-  void Carry(StoreRequest request);
+  void Dispatch(StoreRequest request);
 
   void OnMemberEvent(size_t member, StoreEvent event) override;
-  void MindHealth();
-  void MindMembership();
-  void MindBacklogs();
-  void MindGrace();
+  void UpdateHealth();
+  void UpdateMembership();
+  void UpdateLagging();
+  void UpdateGrace();
   void FailAll();
   void OnAlarm();
   void SetAlarm();
@@ -84,7 +84,7 @@ class Redlock final : public Store, private Member::Owner, private Coordinator {
   const Clock& clock_;
   Members members_;
   Membership membership_;
-  Mending mending_;
+  ReadRepair read_repair_;
   Broadcasts broadcasts_;
   Listings listings_;
   Watches watches_;
@@ -99,15 +99,15 @@ class Redlock final : public Store, private Member::Owner, private Coordinator {
   bool up_ = false;
   std::string why_down_;
   std::string last_change_;                  // of a server's health
-  BootTime grace_until_;                     // the beginning of time: a quorum grants
-  std::optional<std::string> grace_detail_;  // that may have changed
-  const std::string life_;
+  BootTime grace_until_;                     // BootTime(): a quorum can grant
+  std::optional<std::string> grace_detail_;  // set if the grace period may have changed
+  const std::string op_prefix_;
   uint64_t next_id_ = 1;
   std::vector<StoreRequest> queue_;
-  absl::flat_hash_map<KeyName, Lane> lanes_;
-  std::vector<KeyName> decided_lanes_;
-  // Until when the rest is waited for, of those of which a quorum has answered.
-  std::multimap<BootTime, uint64_t> patience_;
+  absl::flat_hash_map<KeyName, KeyBacklog> backlogs_;
+  std::vector<KeyName> decided_keys_;
+  // The ids of undecided rounds, by the time at which they stop waiting for slow servers.
+  std::multimap<BootTime, uint64_t> round_timeouts_;
 };
 
 }  // namespace holdfast::redlock

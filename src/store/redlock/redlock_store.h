@@ -1,22 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A Store over several others that know nothing of each other (Redlock): what a quorum of them does
-// is done. Each keeps each hold with a lease of its own, and opens its own grace period after a
-// loss of data, in which it has no vote for newcomers.
+// A store over several independent ones (Redlock). A request succeeds if a quorum carries it out.
+// Each server keeps its own lease for each hold. After a loss of data it has its own grace period,
+// in which it votes for no new owner.
 //
-//  * An acquire goes to all at once. Once a quorum has granted it, its token is the greatest of
-//    theirs, and a second round has a quorum keep that as the last one: so the next ownership,
-//    whose quorum meets this one, has a greater one. What a smaller part has granted is undone.
-//  * It is valid for the least remaining lease of that quorum, counted from the send of the first
-//    round. The holder's own margin (SafetyMargin) covers the clocks' drift.
-//  * A hold that a server lacks (it was away, or has lost its data) is put there by the next
-//    renewal.
+//  * An acquire goes to all servers at once. Its token is the highest of a quorum that granted it,
+//    and a second round stores that on a quorum. The next owner's quorum overlaps this one, so its
+//    token is higher. Grants by a minority are undone.
+//  * A lock is valid for the quorum's shortest remaining lease, counted from when the first round
+//    was sent. The holder's own margin (SafetyMargin) covers clock drift.
+//  * If a server lacks a hold, because it was unreachable or has lost its data, the next renewal
+//    restores it there.
 //  * Nothing is granted while another daemon's quorum can be disjoint from ours (membership.h).
-//  * PERMIT is refused: over several servers two of them may each count others.
+//  * PERMIT is refused, because the servers count separately and could together exceed the limit.
 //  * Each daemon orders its own waiters. Daemons that wait for long take turns (turns.h).
 //
-// Holds live in the servers alone. What is kept here is what is under way, and what a server that
-// does not do it is owed.
+// Only the servers store holds. This store keeps just the requests in flight and those to retry.
 #pragma once
 
 #include <uv.h>
@@ -36,17 +35,17 @@ inline constexpr size_t kMinRedlockServers = 3;
 inline constexpr size_t kMaxRedlockServers = 7;
 
 struct RedlockOptions {
-  // No hold outlives that on a server where nobody renews it.
+  // The longest time that a hold stays on a server without a renewal.
   absl::Duration max_lease = limits::kDefaultMaxLease;
-  std::function<uint64_t()> random;  // for pauses, and names of commands that have none
+  std::function<uint64_t()> random;  // for pauses, and ids of requests that have none
   const Clock* clock = nullptr;      // outlives the store
   // Each server's database number, 0 if it is missing. Two databases of a server share no locks.
   std::vector<int> databases = {};
   bool no_grace = false;  // a server without a grace period may have restarted all the same
 };
 
-// `servers`: 3 to 7 of them, on the same loop and not started. The loop has to run once more after
-// the store's end.
+// `servers`: 3 to 7 stores on the same loop, not started. Run the loop once more after destroying
+// the result.
 std::unique_ptr<Store> MakeRedlockStore(RedlockOptions options,
                                         std::vector<std::unique_ptr<Store>> servers,
                                         uv_loop_t* loop);

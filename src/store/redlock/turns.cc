@@ -87,7 +87,7 @@ void Turns::Leave(const KeyName& name) {
   const auto wait = waits_.extract(name);
   if (wait.empty() || !wait.mapped().queued) return;
   const PassOnOp leave{name, {wait.mapped().place.daemon, 0}, PassOnOp::Kind::kLeave};
-  for (const std::unique_ptr<Member>& member : members_) member->Owe(leave);
+  for (const std::unique_ptr<Member>& member : members_) member->SendWithRetry(leave);
 }
 
 }  // namespace holdfast::redlock

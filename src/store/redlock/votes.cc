@@ -22,15 +22,17 @@ std::vector<const T*> All(const Votes& votes) {
   return all;
 }
 
-// It says nothing about the key.
-bool IsOut(const Result& result) {
+// Whether the response says nothing about the key: a transient failure or a grace period.
+bool IsUnavailable(const Result& result) {
   const auto* failure = std::get_if<StoreFailure>(&result);
   return std::holds_alternative<InGrace>(result) || (failure != nullptr && MayPass(failure->kind));
 }
 
-size_t Outs(const Votes& votes) { return votes.servers - votes.open() - votes.meaningful(); }
+size_t CountUnavailable(const Votes& votes) {
+  return votes.servers - votes.open() - votes.meaningful();
+}
 
-// What a quorum of them has at least.
+// The greatest value that a quorum reaches or exceeds.
 template <typename T, typename Value>
 Value OfQuorum(const std::vector<const T*>& all, size_t quorum, Value T::*field) {
   std::vector<Value> values;
@@ -51,7 +53,7 @@ absl::Duration UntilQuorum(const std::vector<const T*>& all, size_t quorum,
   return values[std::min(quorum, values.size()) - 1];
 }
 
-// What most of them say; of several the greatest.
+// The most common value. The greatest one wins a tie.
 template <typename T, typename Value>
 Value MostCommon(const std::vector<const T*>& all, Value T::*field) {
   std::map<Value, size_t> counts;
@@ -63,8 +65,8 @@ Value MostCommon(const std::vector<const T*>& all, Value T::*field) {
   return most->first;
 }
 
-// A failure for good that most of those who answered have in common.
-std::optional<Result> CommonFailure(const Votes& votes) {
+// The first permanent failure among the votes, if any.
+std::optional<Result> PermanentFailure(const Votes& votes) {
   const std::vector<const StoreFailure*> failures = All<StoreFailure>(votes);
   const auto last = std::find_if(failures.begin(), failures.end(), [](const StoreFailure* failure) {
     return !MayPass(failure->kind);
@@ -73,20 +75,22 @@ std::optional<Result> CommonFailure(const Votes& votes) {
   return **last;
 }
 
-// What must be the same for two answers to say the same.
-auto Essence(const Renewed& /*renewed*/) { return 0; }
-auto Essence(const HoldGone& gone) { return std::tuple(gone.owner_count, gone.held_by_other); }
-auto Essence(const Released& released) {
+// The fields that must be equal for two responses to agree.
+auto ComparedFields(const Renewed& /*renewed*/) { return 0; }
+auto ComparedFields(const HoldGone& gone) {
+  return std::tuple(gone.owner_count, gone.held_by_other);
+}
+auto ComparedFields(const Released& released) {
   return std::tuple(released.hold_count, released.owner_count, released.unchanged, released.freed,
                     released.kept_for > absl::ZeroDuration());
 }
 
-// Whether a quorum says the same, or nobody else will say anything.
+// Whether a quorum agrees, or no more votes will come.
 template <typename T>
 bool IsSettled(const std::vector<const T*>& all, const Votes& votes) {
-  std::map<decltype(Essence(*all[0])), size_t> counts;
+  std::map<decltype(ComparedFields(*all[0])), size_t> counts;
   size_t most = 0;
-  for (const T* one : all) most = std::max(most, ++counts[Essence(*one)]);
+  for (const T* one : all) most = std::max(most, ++counts[ComparedFields(*one)]);
   return votes.open() == 0 || most >= votes.quorum();
 }
 
@@ -98,7 +102,7 @@ HoldGone MergeGone(const std::vector<const HoldGone*>& gone) {
 }
 
 Released MergeReleased(const std::vector<const Released*>& released, size_t quorum) {
-  // Who left an earlier release out has more of it, who missed an acquire has less.
+  // A server that missed a release has a higher count, and one that missed an acquire a lower one.
   const uint32_t left = MostCommon(released, &Released::hold_count);
   std::vector<const Released*> like_most = released;
   std::erase_if(like_most, [left](const Released* one) { return one->hold_count != left; });
@@ -120,8 +124,8 @@ Renewed MergeRenewed(const std::vector<const Renewed*>& renewed, size_t quorum) 
           OfQuorum(renewed, quorum, &Renewed::max_hold_remaining)};
 }
 
-// Of what a hold's owner asks. Where some have it and others do not, those that are out decide
-// whether a quorum may have it.
+// Decides a release or renewal. If some servers have the hold and others lack it, a quorum may
+// still have it through the unavailable ones. `doubt_is_yes` counts that as success.
 template <typename T, typename Merge>
 std::optional<Result> DecideOfHold(const Votes& votes, bool doubt_is_yes, const Merge& merge) {
   const std::vector<const T*> yes = All<T>(votes);
@@ -130,7 +134,7 @@ std::optional<Result> DecideOfHold(const Votes& votes, bool doubt_is_yes, const 
   if (yes.size() >= quorum && IsSettled(yes, votes)) return merge(yes, quorum);
   if (votes.servers - gone.size() < quorum && IsSettled(gone, votes)) return MergeGone(gone);
   if (votes.open() > 0) return std::nullopt;
-  if (auto failure = CommonFailure(votes)) return failure;
+  if (auto failure = PermanentFailure(votes)) return failure;
   if (doubt_is_yes && !yes.empty() && yes.size() + gone.size() >= quorum) return merge(yes, quorum);
   return TooFew(votes);
 }
@@ -207,13 +211,13 @@ Forced MergeForced(const std::vector<const Forced*>& forced) {
   return merged;
 }
 
-// Once a quorum has answered so; else why not.
+// The merged response once a quorum has given a T, or the failure once it no longer can.
 template <typename T, typename Merge>
 std::optional<Result> DecideByQuorum(const Votes& votes, const Merge& merge) {
   const std::vector<const T*> yes = All<T>(votes);
   if (yes.size() >= votes.quorum()) return merge(yes);
   if (yes.size() + votes.open() >= votes.quorum()) return std::nullopt;
-  if (auto failure = CommonFailure(votes)) return failure;
+  if (auto failure = PermanentFailure(votes)) return failure;
   return TooFew(votes);
 }
 
@@ -221,7 +225,7 @@ std::optional<Result> DecideByQuorum(const Votes& votes, const Merge& merge) {
 
 size_t Votes::meaningful() const {
   return static_cast<size_t>(
-      std::ranges::count_if(given, [](const Vote& vote) { return !IsOut(vote.result); }));
+      std::ranges::count_if(given, [](const Vote& vote) { return !IsUnavailable(vote.result); }));
 }
 
 StoreFailure TooFew(const Votes& votes) {
@@ -269,24 +273,24 @@ std::optional<Result> Decide(const Op& op, const Votes& votes) {
 
 namespace {
 
-// The ownership was there before this attempt, so its token is the one that others know.
+// Whether the ownership existed before this attempt, so that its holders already have its token.
 bool IsEstablished(const Granted& granted) {
   return granted.replayed || granted.owner_count > 1 ||
          (ShareToken(granted.mode) && granted.more_fit);
 }
 
-std::vector<const Granted*> ThoseOf(const std::string& hold_id, const Votes& votes) {
+std::vector<const Granted*> GrantsOf(const std::string& hold_id, const Votes& votes) {
   std::vector<const Granted*> all = All<Granted>(votes);
   std::erase_if(all, [&](const Granted* granted) { return granted->hold_id != hold_id; });
   return all;
 }
 
-// Under which hold it was granted by most. One that was there before the request is older.
-std::string HoldOfMost(const AcquireOp& op, const Votes& votes) {
+// The hold id that most servers granted. In a tie, a hold that existed before the request wins.
+std::string MostGrantedHold(const AcquireOp& op, const Votes& votes) {
   std::string best;
   size_t most = 0;
   for (const Granted* granted : All<Granted>(votes)) {
-    const size_t times = ThoseOf(granted->hold_id, votes).size();
+    const size_t times = GrantsOf(granted->hold_id, votes).size();
     if (times < most || (times == most && granted->hold_id == op.hold.hold_id)) continue;
     best = granted->hold_id;
     most = times;
@@ -318,7 +322,8 @@ bool JoinsAMinority(const std::vector<const Granted*>& granted, int64_t token, c
          std::ranges::none_of(granted, is_own);
 }
 
-// The key is another's, or kept back, and not just shared out among some who want it now.
+// The refusal if the key is held, reserved, or in a minimum hold or release delay. Nullopt if
+// simultaneous attempts have only split the vote.
 std::optional<Busy> HeldByOthers(const AcquireOp& op, const std::vector<const Busy*>& busy,
                                  size_t granted, const Votes& votes) {
   const size_t refuse = votes.servers - votes.quorum() + 1;
@@ -332,8 +337,7 @@ std::optional<Busy> HeldByOthers(const AcquireOp& op, const std::vector<const Bu
       merged.holders.push_back(holder);
     }
   }
-  // Readers who keep a reader out do so for a moment: their token is being agreed on, or somebody
-  // waits to write.
+  // Readers exclude another reader only briefly: their token is being agreed on, or a writer waits.
   const bool soon = readers && ShareToken(op.mode) && !op.is<operation::Probe>();
   if ((merged.holders.empty() && seen.size() > 1) || soon) return std::nullopt;
   std::vector<absl::Duration> free_in(granted, absl::ZeroDuration());
@@ -352,8 +356,8 @@ absl::Duration GraceOf(const Votes& votes) {
   std::vector<absl::Duration> remaining;
   for (const InGrace* grace : All<InGrace>(votes)) remaining.push_back(grace->remaining);
   std::sort(remaining.begin(), remaining.end());
-  const size_t may_be_out = votes.servers - votes.quorum();
-  const size_t last = Outs(votes) - may_be_out;
+  const size_t minority = votes.servers - votes.quorum();
+  const size_t last = CountUnavailable(votes) - minority;
   return remaining[std::min(last, remaining.size()) - 1];
 }
 
@@ -366,8 +370,8 @@ bool Agreement::IsKeptBy(const Granted& granted) const {
 }
 
 Outcome Count(const AcquireOp& op, const Votes& votes, Agreement* agreement) {
-  const std::string hold_id = HoldOfMost(op, votes);
-  const std::vector<const Granted*> granted = ThoseOf(hold_id, votes);
+  const std::string hold_id = MostGrantedHold(op, votes);
+  const std::vector<const Granted*> granted = GrantsOf(hold_id, votes);
   if (granted.size() + votes.open() < votes.quorum()) return Outcome::kLost;
   if (granted.size() < votes.quorum()) return Outcome::kOpen;
   agreement->hold_id = hold_id;
@@ -381,7 +385,7 @@ Outcome Count(const AcquireOp& op, const Votes& votes, Agreement* agreement) {
 }
 
 bool AdoptPublishedToken(const Votes& votes, Agreement* agreement) {
-  const std::vector<const Granted*> granted = ThoseOf(agreement->hold_id, votes);
+  const std::vector<const Granted*> granted = GrantsOf(agreement->hold_id, votes);
   if (std::ranges::any_of(granted, [](const Granted* one) { return IsEstablished(*one); })) {
     return true;
   }
@@ -393,7 +397,7 @@ bool AdoptPublishedToken(const Votes& votes, Agreement* agreement) {
 }
 
 Granted GrantOf(const Agreement& agreement, const Votes& votes) {
-  const std::vector<const Granted*> all = ThoseOf(agreement.hold_id, votes);
+  const std::vector<const Granted*> all = GrantsOf(agreement.hold_id, votes);
   Granted granted;
   granted.hold_id = agreement.hold_id;
   granted.token = agreement.token;
@@ -401,7 +405,7 @@ Granted GrantOf(const Agreement& agreement, const Votes& votes) {
   granted.owner_count = std::max(agreement.count, MostCommon(all, &Granted::owner_count));
   granted.lease_remaining = OfQuorum(all, votes.quorum(), &Granted::lease_remaining);
   granted.max_hold_remaining = OfQuorum(all, votes.quorum(), &Granted::max_hold_remaining);
-  granted.replayed = OfQuorum(all, 1, &Granted::replayed);  // who remembers it is right
+  granted.replayed = OfQuorum(all, 1, &Granted::replayed);  // one server that remembers suffices
   granted.revoked = OfQuorum(all, 1, &Granted::revoked);
   granted.mode = MostCommon(all, &Granted::mode);
   granted.more_fit = ShareToken(granted.mode);
@@ -410,10 +414,11 @@ Granted GrantOf(const Agreement& agreement, const Votes& votes) {
 }
 
 Result RefusalOf(const AcquireOp& op, const Votes& votes, absl::Duration pause) {
-  const size_t may_be_out = votes.servers - votes.quorum();
+  const size_t minority = votes.servers - votes.quorum();
   const size_t in_grace = All<InGrace>(votes).size();
-  if (Outs(votes) > may_be_out) {
-    if (in_grace > 0 && Outs(votes) - in_grace <= may_be_out) return InGrace{GraceOf(votes)};
+  if (CountUnavailable(votes) > minority) {
+    if (in_grace > 0 && CountUnavailable(votes) - in_grace <= minority)
+      return InGrace{GraceOf(votes)};
     return TooFew(votes);
   }
   // The servers that are out may yet complete a quorum, so the hold is not known to be lost.
@@ -425,7 +430,7 @@ Result RefusalOf(const AcquireOp& op, const Votes& votes, absl::Duration pause) 
   std::map<size_t, size_t> kinds;
   const Result* common = nullptr;
   for (const Votes::Vote& vote : votes.given) {
-    if (IsOut(vote.result) || std::holds_alternative<Granted>(vote.result)) continue;
+    if (IsUnavailable(vote.result) || std::holds_alternative<Granted>(vote.result)) continue;
     ++kinds[vote.result.index()];
     if (common == nullptr || kinds[vote.result.index()] > kinds[common->index()]) {
       common = &vote.result;

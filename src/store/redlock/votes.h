@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the answers of some servers mean for all of them together. Pure functions of the answers:
-// who asks whom, and for how long answers are waited for, is redlock.h's business.
+// Pure functions that combine the servers' responses to one request into one result. Sending and
+// timeouts are the callers' job.
 //
-// The rule of all of them: a hold is one where a quorum has it. So whoever has it is found among
-// any quorum's answers, and of two that want to take a key one fails.
+// A hold counts only if a quorum has it. Any two quorums overlap, so every quorum's responses show
+// the holder, and of two conflicting acquires one fails.
 #pragma once
 
 #include <algorithm>
@@ -23,7 +23,7 @@ constexpr size_t QuorumOf(size_t servers) { return servers / 2 + 1; }
 // A server that responds within this time costs no lock.
 inline absl::Duration SlowestResponse(absl::Duration lease) { return lease / 5; }
 
-// The answers to one request so far.
+// The responses to one request so far.
 struct Votes {
   struct Vote {
     size_t member;
@@ -32,12 +32,12 @@ struct Votes {
   };
   size_t servers = 0;
   std::vector<Vote> given = {};
-  bool closed = false;  // whoever has not answered is not waited for
+  bool closed = false;  // the missing responses are no longer awaited
   // Added to the short time that the others get once a quorum has responded.
   absl::Duration extra_wait = {};
 
   size_t quorum() const { return QuorumOf(servers); }
-  // Who may still say yes.
+  // How many responses are still awaited.
   size_t open() const { return closed ? 0 : servers - given.size(); }
   // How many responses say something about the key, unlike an outage or a grace period.
   size_t meaningful() const;
@@ -48,24 +48,24 @@ struct Votes {
   }
 };
 
-// The answer to anything but an acquire; nullopt: more votes are needed.
+// The result of any request but an acquire. Nullopt if more votes are needed.
 std::optional<Result> Decide(const Op& op, const Votes& votes);
 
 // ---- Acquires
 
-// What a quorum is to keep of a hold.
+// What a quorum must store for a hold before it is granted.
 struct Agreement {
   std::string hold_id;
   int64_t token = 0;
   uint32_t count = 0;
 
-  // Whether a server that answered so has it like that already.
+  // Whether the server that gave this vote already stores it.
   bool IsKeptBy(const Granted& granted) const;
 };
 
 enum class Outcome { kOpen, kWon, kLost };
 
-// kWon: a quorum has granted it; `agreement` is what they are to agree on.
+// Counts the first round. With kWon, `agreement` is set for the second.
 Outcome Count(const AcquireOp& op, const Votes& votes, Agreement* agreement);
 
 // For a won vote whose servers have each published their own grant. A watcher believes a token that
@@ -73,14 +73,14 @@ Outcome Count(const AcquireOp& op, const Votes& votes, Agreement* agreement);
 // highest. Returns false while the open votes can still complete such a quorum.
 bool AdoptPublishedToken(const Votes& votes, Agreement* agreement);
 
-// What it was granted, by those who keep the agreement: what a quorum of them grants at least.
+// The grant for the engine, from the votes of the servers that store the agreement. Its times are
+// those that a quorum guarantees.
 Granted GrantOf(const Agreement& agreement, const Votes& votes);
 
-// Why it was not. Where others tried at the same moment and nobody has a quorum, it is worth trying
-// again after `pause`.
+// The response to a lost vote. If rivals have split it, that is Busy with a retry after `pause`.
 Result RefusalOf(const AcquireOp& op, const Votes& votes, absl::Duration pause);
 
-// What one answers whom too few servers answer.
+// The failure of a request that too few servers have carried out.
 StoreFailure TooFew(const Votes& votes);
 
 }  // namespace holdfast::redlock

@@ -17,8 +17,8 @@ constexpr absl::Duration kGapReportDelay = absl::Seconds(10);
 
 void Watches::Watch(uint64_t request, const WatchOp& op) {
   if (watches_.empty()) {
-    feeds_.assign(members_.size(), Feed());
-    for (Feed& feed : feeds_) feed.heard = clock_.Now();
+    streams_.assign(members_.size(), Stream());
+    for (Stream& stream : streams_) stream.heard = clock_.Now();
   }
   watches_.try_emplace(op, coordinator_.NewId());
   beginning_[request].servers = members_.size();
@@ -27,8 +27,8 @@ void Watches::Watch(uint64_t request, const WatchOp& op) {
   }
 }
 
-// What a quorum did before may still be on its way to this server, and is no news. So the server
-// gets another request first.
+// A change that a quorum made before the watch may still be on its way to this server, and must not
+// become an event. So the server gets another request first.
 void Watches::Subscribe(size_t member, const WatchOp& op, const Member::Done& done) {
   const auto subscribe = [this, member, op, id = watches_.at(op), done](const Result&) {
     const auto is_current = [this, op, id] {
@@ -56,10 +56,10 @@ void Watches::OnVote(uint64_t request, size_t member, Result result) {
 
 void Watches::Unwatch(const UnwatchOp& op) {
   if (std::erase_if(watches_, [&](const auto& watch) { return op.Ends(watch.first); }) == 0) return;
-  for (const std::unique_ptr<Member>& member : members_) member->Tell(op);
+  for (const std::unique_ptr<Member>& member : members_) member->Post(op);
   if (watches_.empty()) {
     tally_.Clear();
-    feeds_.clear();
+    streams_.clear();
     has_gap_ = false;
     return;
   }
@@ -83,21 +83,22 @@ void Watches::OnServerChanged(size_t member) {
 }
 
 void Watches::Break(size_t member) {
-  Feed& feed = feeds_[member];
-  feed.repair = 0;
-  feed.retry_at = members_[member]->up() ? clock_.Now() + kRetryAfterRefusal : BootTime::Infinite();
-  due_ = std::min(due_, feed.retry_at);
-  if (!std::exchange(feed.broken, true)) NoteGap(member);
+  Stream& stream = streams_[member];
+  stream.repair = 0;
+  stream.retry_at =
+      members_[member]->up() ? clock_.Now() + kRetryAfterRefusal : BootTime::Infinite();
+  due_ = std::min(due_, stream.retry_at);
+  if (!std::exchange(stream.broken, true)) NoteGap(member);
 }
 
 void Watches::Repair(size_t member) {
-  const uint64_t id = feeds_[member].repair = coordinator_.NewId();
-  feeds_[member].retry_at = BootTime::Infinite();
+  const uint64_t id = streams_[member].repair = coordinator_.NewId();
+  streams_[member].retry_at = BootTime::Infinite();
   const auto unanswered = std::make_shared<size_t>(watches_.size());
   for (const auto& [op, unused] : watches_) {
     Subscribe(member, op, [this, member, id, unanswered](const Result&) {
-      if (--*unanswered > 0 || feeds_.empty() || feeds_[member].repair != id) return;
-      feeds_[member].broken = false;
+      if (--*unanswered > 0 || streams_.empty() || streams_[member].repair != id) return;
+      streams_[member].broken = false;
       NoteGap(member);
     });
   }
@@ -105,34 +106,34 @@ void Watches::Repair(size_t member) {
 
 void Watches::NoteGap(size_t member) {
   const BootTime now = clock_.Now();
-  const BootTime since = std::exchange(feeds_[member].heard, now) - kGapReportDelay;
-  feeds_[member].missed_until = now;
+  const BootTime since = std::exchange(streams_[member].heard, now) - kGapReportDelay;
+  streams_[member].missed_until = now;
   tally_.NoteMissed(member);
-  const auto missed = std::ranges::count_if(feeds_, [since](const Feed& feed) {
-    return feed.broken || (feed.missed_until.has_value() && *feed.missed_until >= since);
+  const auto missed = std::ranges::count_if(streams_, [since](const Stream& stream) {
+    return stream.broken || (stream.missed_until.has_value() && *stream.missed_until >= since);
   });
-  has_gap_ = has_gap_ || std::cmp_greater_equal(missed, QuorumOf(feeds_.size()));
+  has_gap_ = has_gap_ || std::cmp_greater_equal(missed, QuorumOf(streams_.size()));
   Publish();
 }
 
-void Watches::OnNews(size_t member, StoreEvent event) {
+void Watches::OnWatchEvent(size_t member, StoreEvent event) {
   if (watches_.empty()) return;
   if (event.kind == StoreEvent::Kind::kNewsMissed) return NoteGap(member);
-  feeds_[member].heard = clock_.Now();
-  tally_.Hear(member, QuorumOf(members_.size()), std::move(event.news), clock_.Now());
+  streams_[member].heard = clock_.Now();
+  tally_.Add(member, QuorumOf(members_.size()), std::move(event.news), clock_.Now());
   Publish();
 }
 
 void Watches::Advance(BootTime now) {
   if (now < due_) return;
   due_ = BootTime::Infinite();
-  for (size_t i = 0; i < feeds_.size(); ++i) {
-    if (feeds_[i].retry_at <= now) Repair(i);
-    due_ = std::min(due_, feeds_[i].retry_at);
+  for (size_t i = 0; i < streams_.size(); ++i) {
+    if (streams_[i].retry_at <= now) Repair(i);
+    due_ = std::min(due_, streams_[i].retry_at);
   }
-  for (const NewsTally::Check& check : tally_.TakeChecks(now)) {
+  for (const EventTally::Check& check : tally_.TakeChecks(now)) {
     broadcasts_.Inspect(check.name, [this, check](const Result& result) {
-      tally_.See(check, std::get_if<KeyReport>(&result), clock_.Now());
+      tally_.OnInspected(check, std::get_if<KeyReport>(&result), clock_.Now());
       Publish();
     });
   }
@@ -141,18 +142,18 @@ void Watches::Advance(BootTime now) {
 
 void Watches::Publish() {
   if (tally_.has_pending()) due_ = std::min(due_, clock_.Now() + kCheckInterval);
-  std::vector<NewsTally::NewsPtr> confirmed = tally_.TakeConfirmed();
+  std::vector<EventTally::WatchEventPtr> confirmed = tally_.TakeConfirmed();
   // Watchers read the state after a gap, so it is reported only once events flow again.
-  const auto broken = std::ranges::count_if(feeds_, &Feed::broken);
+  const auto broken = std::ranges::count_if(streams_, &Stream::broken);
   if (std::cmp_less(broken, QuorumOf(members_.size())) && std::exchange(has_gap_, false)) {
     confirmed.push_back(nullptr);
   }
-  for (NewsTally::NewsPtr& news : confirmed) {
+  for (EventTally::WatchEventPtr& watch_event : confirmed) {
     StoreEvent event{StoreEvent::Kind::kNews, {}, {}, ""};
-    if (news == nullptr) {
+    if (watch_event == nullptr) {
       event = {StoreEvent::Kind::kNewsMissed, {}, {}, "too few servers have reported an event"};
     }
-    event.news = std::move(news);
+    event.news = std::move(watch_event);
     coordinator_.Emit(std::move(event));
   }
 }

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "src/store/redlock/broadcasts.h"
-#include "src/store/redlock/news_tally.h"
+#include "src/store/redlock/event_tally.h"
 
 namespace holdfast::redlock {
 
@@ -30,7 +30,7 @@ class Watches {
   // The server has connected or disconnected.
   void OnServerChanged(size_t member);
   // kNews or kNewsMissed.
-  void OnNews(size_t member, StoreEvent event);
+  void OnWatchEvent(size_t member, StoreEvent event);
 
   // Call Advance() at this time.
   BootTime due() const { return due_; }
@@ -38,7 +38,7 @@ class Watches {
 
  private:
   // One server's events.
-  struct Feed {
+  struct Stream {
     bool broken = false;                       // some watch is not running there
     uint64_t repair = 0;                       // identifies the attempt in flight; 0: none
     BootTime retry_at = BootTime::Infinite();  // if the server has refused
@@ -60,8 +60,8 @@ class Watches {
   Coordinator& coordinator_;
   std::map<WatchOp, uint64_t> watches_;  // a watch that ends and begins again has a new id
   std::map<uint64_t, Votes> beginning_;  // by request
-  std::vector<Feed> feeds_;
-  NewsTally tally_;
+  std::vector<Stream> streams_;
+  EventTally tally_;
   bool has_gap_ = false;  // and it is not reported yet
   BootTime due_ = BootTime::Infinite();
 };

@@ -52,8 +52,8 @@ TEST_F(TurnsTest, ALostVoteKeepsItsEntryAndIsRetriedSoonWhileAServerIsSilent) {
   for (const size_t i : {0, 1}) servers_[i]->Do(Give(Hold("holder")));
   servers_[4]->Be(FakeServer::Mood::kDeaf);
   const uint64_t id = Submit(Wait("this"));
-  Pass(kPatience);
-  EXPECT_LT(AnswerTo<Busy>(id).free_in, kPatience);
+  Pass(kSlowServerTimeout);
+  EXPECT_LT(AnswerTo<Busy>(id).free_in, kSlowServerTimeout);
   EXPECT_EQ(Entries(), kServers);
   EXPECT_TRUE(servers_[0]->Look(kName).reserved);
 }
@@ -66,7 +66,7 @@ TEST_F(TurnsTest, AServerThatFallsSilentBetweenTheRoundsDoesNotKeepTheKey) {
   servers_[2]->Be(FakeServer::Mood::kFine);
   store_->Flush();
   EXPECT_FALSE(Answered(id));
-  Pass(kPatience);
+  Pass(kSlowServerTimeout);
   AnswerTo<StoreFailure>(id);
   EXPECT_EQ(Holding(Hold("a")), 1u) << "only on the silent server";
 }

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redlock/mending.h"
+#include "src/store/redlock/read_repair.h"
 
 #include <optional>
 
 namespace holdfast::redlock {
 namespace {
 
-// What is not begun now the next renewal begins.
-constexpr size_t kMostUnderWay = 10'000;
-constexpr size_t kMostForces = 10'000;
+// Beyond this, a repair is left to the next renewal.
+constexpr size_t kMaxRepairs = 10'000;
+constexpr size_t kMaxForces = 10'000;
 
 // Nullopt unless the server has the hold.
 std::optional<absl::Duration> MaxHoldIn(const Result& result) {
@@ -37,17 +37,17 @@ RenewalNote Confirmation::ToNote() const {
   return {servers, static_cast<uint64_t>(valid_until.nanos())};
 }
 
-void Mending::Begin(const HoldRef& hold, size_t source, std::vector<size_t> lacking) {
+void ReadRepair::Begin(const HoldRef& hold, size_t source, std::vector<size_t> lacking) {
   Run(hold, {source, std::move(lacking)}, [] {});
 }
 
-void Mending::Restore(const HoldRef& hold, Mode mode, const Votes& votes, const Confirmation& last,
-                      std::function<void()> done) {
+void ReadRepair::Restore(const HoldRef& hold, Mode mode, const Votes& votes,
+                         const Confirmation& last, std::function<void()> done) {
   Run(hold, PlanFor(hold, mode, votes, last), std::move(done));
 }
 
-Mending::Plan Mending::PlanFor(const HoldRef& hold, Mode mode, const Votes& votes,
-                               const Confirmation& last) const {
+ReadRepair::Plan ReadRepair::PlanFor(const HoldRef& hold, Mode mode, const Votes& votes,
+                                     const Confirmation& last) const {
   Plan plan;
   size_t copies = 0;
   size_t denials = 0;  // by servers that have lost no data
@@ -83,21 +83,21 @@ Mending::Plan Mending::PlanFor(const HoldRef& hold, Mode mode, const Votes& vote
   return plan;
 }
 
-void Mending::Run(const HoldRef& hold, Plan plan, std::function<void()> done) {
+void ReadRepair::Run(const HoldRef& hold, Plan plan, std::function<void()> done) {
   Member& source = *members_[plan.source];
-  if (plan.lacking.empty() || under_way_.size() >= kMostUnderWay || source.Owes(hold)) {
+  if (plan.lacking.empty() || repairs_.size() >= kMaxRepairs || source.HasRetryFor(hold)) {
     return done();
   }
-  UnderWay& work = under_way_[{hold.name, hold.owner}];
-  if (work.looks++ == 0) work.id = coordinator_.NewId();
-  AcquireOp look;
-  look.hold = hold;
-  look.operation = operation::TakeOver{};  // unlike a Replay, it works in a grace period
-  source.Ask(std::move(look), [this, id = work.id, hold, plan = std::move(plan),
+  Repair& work = repairs_[{hold.name, hold.owner}];
+  if (work.reads++ == 0) work.id = coordinator_.NewId();
+  AcquireOp read;
+  read.hold = hold;
+  read.operation = operation::TakeOver{};  // unlike a Replay, it works in a grace period
+  source.Ask(std::move(read), [this, id = work.id, hold, plan = std::move(plan),
                                done = std::move(done)](const Result& result) {
-    const auto it = under_way_.find({hold.name, hold.owner});
-    if (it == under_way_.end() || it->second.id != id) return done();
-    if (--it->second.looks == 0) under_way_.erase(it);
+    const auto it = repairs_.find({hold.name, hold.owner});
+    if (it == repairs_.end() || it->second.id != id) return done();
+    if (--it->second.reads == 0) repairs_.erase(it);
     const auto* known = std::get_if<Granted>(&result);
     if (known != nullptr && known->hold_id == hold.hold_id && clock_.Now() < plan.deadline &&
         !WasForced(hold)) {
@@ -108,8 +108,8 @@ void Mending::Run(const HoldRef& hold, Plan plan, std::function<void()> done) {
 }
 
 // No request waits for the response to another, so a slow server has the copy in one round trip.
-void Mending::Copy(const HoldRef& hold, const Granted& known, Member& to) {
-  if (to.Owes(hold)) return;
+void ReadRepair::Copy(const HoldRef& hold, const Granted& known, Member& to) {
+  if (to.HasRetryFor(hold)) return;
   AcquireOp op;
   op.hold = hold;
   op.mode = known.mode;
@@ -123,24 +123,25 @@ void Mending::Copy(const HoldRef& hold, const Granted& known, Member& to) {
     op.operation = operation::Acquire{{.silent = true}, /*will_agree=*/true};
   }
   to.Ask(std::move(op), [](const Result&) {});
-  to.Owe(RenewOp{hold, absl::ZeroDuration(), known.mode, Agreed{known.token, known.hold_count}});
+  to.SendWithRetry(
+      RenewOp{hold, absl::ZeroDuration(), known.mode, Agreed{known.token, known.hold_count}});
 }
 
-void Mending::NoteForced(const KeyName& name, const SharedText& hold_id, absl::Duration span) {
+void ReadRepair::NoteForced(const KeyName& name, const SharedText& hold_id, absl::Duration span) {
   forces_.emplace_back(clock_.Now() + span, ForcedHold(name, hold_id));
   ++forced_[forces_.back().second];
   ForgetOldForces();
 }
 
-bool Mending::WasForced(const HoldRef& hold) {
+bool ReadRepair::WasForced(const HoldRef& hold) {
   ForgetOldForces();
   return forced_.contains(ForcedHold(hold.name, "")) ||
          forced_.contains(ForcedHold(hold.name, hold.hold_id));
 }
 
-void Mending::ForgetOldForces() {
+void ReadRepair::ForgetOldForces() {
   const BootTime now = clock_.Now();
-  while (!forces_.empty() && (forces_.front().first <= now || forces_.size() > kMostForces)) {
+  while (!forces_.empty() && (forces_.front().first <= now || forces_.size() > kMaxForces)) {
     if (--forced_[forces_.front().second] == 0) forced_.erase(forces_.front().second);
     forces_.pop_front();
   }

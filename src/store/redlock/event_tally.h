@@ -26,26 +26,27 @@
 
 namespace holdfast::redlock {
 
-class NewsTally {
+class EventTally {
  public:
-  using NewsPtr = std::shared_ptr<const KeyNews>;
+  using WatchEventPtr = std::shared_ptr<const KeyNews>;
   struct Check {
     KeyName name;
     uint64_t id = 0;
   };
 
-  void Hear(size_t member, size_t quorum, NewsPtr news, BootTime now);
+  void Add(size_t member, size_t quorum, WatchEventPtr watch_event, BootTime now);
   // The server has missed events, and will not report them.
   void NoteMissed(size_t member);
 
   // Call TakeChecks() regularly while this is true.
   bool has_pending() const { return !pending_.empty(); }
-  // The keys to inspect now. Each result goes to See(), with a null report if it is a failure.
+  // The keys to inspect now. Each result goes to OnInspected(), with a null report if it is a
+  // failure.
   std::vector<Check> TakeChecks(BootTime now);
-  void See(const Check& check, const KeyReport* report, BootTime now);
+  void OnInspected(const Check& check, const KeyReport* report, BootTime now);
 
   // The events that have been confirmed, in order. Null is a gap.
-  std::vector<NewsPtr> TakeConfirmed() { return std::exchange(confirmed_, {}); }
+  std::vector<WatchEventPtr> TakeConfirmed() { return std::exchange(confirmed_, {}); }
   // Forgets the pending events of all other keys.
   void Retain(const std::function<bool(const KeyName&)>& wanted);
   void Clear();
@@ -53,11 +54,11 @@ class NewsTally {
  private:
   enum class State : uint8_t { kCounting, kChecking, kExpiring, kConfirmed, kDropped };
   struct Event {
-    NewsPtr news;
+    WatchEventPtr watch_event;
     uint64_t servers = 0;  // a bit for each that has reported it
     BootTime due;
     State state = State::kCounting;
-    bool aside = false;  // it is probably false, so later events do not wait for it
+    bool aside = false;  // it is probably false, so later events do not wait
     uint64_t check = 0;
     std::array<int64_t, kMaxRedlockServers> tokens = {};  // of a grant: each server's latest
   };
@@ -75,11 +76,11 @@ class NewsTally {
   };
 
   static Event* Find(Events& events, const SharedText& hold_id, bool grant);
-  static Event& Insert(Events& events, uint64_t server, NewsPtr news, BootTime now);
-  bool IsNewWait(size_t member, const KeyNews& news);
+  static Event& Insert(Events& events, uint64_t server, WatchEventPtr watch_event, BootTime now);
+  bool IsNewWait(size_t member, const KeyNews& watch_event);
   // These return the event that the report counts for, if any.
-  Event* HearGrant(Events& events, size_t member, NewsPtr news, BootTime now);
-  Event* HearEnd(Events& events, uint64_t server, NewsPtr news, BootTime now);
+  Event* AddGrant(Events& events, size_t member, WatchEventPtr watch_event, BootTime now);
+  Event* AddEnd(Events& events, uint64_t server, WatchEventPtr watch_event, BootTime now);
   void CheckGrant(Events& events, Event& grant, const KeyReport& report);
   void CheckEnd(Events& events, Event& end, const KeyReport& report, BootTime now);
   void GiveUp(Event& event);
@@ -87,7 +88,7 @@ class NewsTally {
   Known& Remember(const SharedText& hold_id);
 
   std::map<KeyName, Events> pending_;
-  std::vector<NewsPtr> confirmed_;
+  std::vector<WatchEventPtr> confirmed_;
   uint64_t last_check_ = 0;
   LargeMap<std::string, Known> known_;  // by hold id
   std::deque<std::string> known_order_;

@@ -29,10 +29,10 @@ struct Confirmation {
   RenewalNote ToNote() const;
 };
 
-class Mending {
+class ReadRepair {
  public:
   // Everything outlives it.
-  Mending(const Members& members, const Clock& clock, Coordinator* coordinator)
+  ReadRepair(const Members& members, const Clock& clock, Coordinator* coordinator)
       : members_(members), clock_(clock), coordinator_(*coordinator) {}
 
   // For a hold that a quorum has just granted: `source` has it, and `lacking` do not.
@@ -42,16 +42,16 @@ class Mending {
   void Restore(const HoldRef& hold, Mode mode, const Votes& votes, const Confirmation& last,
                std::function<void()> done);
 
-  void Cancel(const HoldRef& hold) { under_way_.erase({hold.name, hold.owner}); }
+  void Cancel(const HoldRef& hold) { repairs_.erase({hold.name, hold.owner}); }
   // A force-release may be on its way to some servers for `span`. Until then that hold, or any of
   // the key if `hold_id` is empty, is not restored.
   void NoteForced(const KeyName& name, const SharedText& hold_id, absl::Duration span);
 
  private:
   using ForcedHold = std::pair<KeyName, std::string>;
-  struct UnderWay {
+  struct Repair {
     uint64_t id = 0;
-    size_t looks = 0;  // requests to a source that have no response yet
+    size_t reads = 0;  // requests to a source that have no response yet
   };
   struct Plan {
     size_t source = 0;
@@ -68,7 +68,7 @@ class Mending {
   const Members& members_;
   const Clock& clock_;
   Coordinator& coordinator_;
-  absl::flat_hash_map<Claim, UnderWay> under_way_;
+  absl::flat_hash_map<OwnerKey, Repair> repairs_;
   std::deque<std::pair<BootTime, ForcedHold>> forces_;  // by their end
   absl::flat_hash_map<ForcedHold, size_t> forced_;      // how often each is among them
 };
