@@ -29,7 +29,7 @@ run: build ## build and start a daemon
 build: ## leave the daemon and the command line in build/bin
 	@scripts/build dev holdfastd holdfast
 
-check: ## the quick loop: unit tests, the simulator, and end-to-end tests on the embedded store and Redis
+check: ## the quick loop: unit tests, the simulator, and conformance, differential and end-to-end tests on the embedded store and Redis
 	@scripts/install-deps build test
 	@scripts/build dev
 	@ctest --preset check -j $(JOBS)

@@ -30,6 +30,8 @@ endfunction()
 
 # serial_NAME selects the cases of NAME_test.py that depend on milliseconds. They run alone, as e2e_NAME_serial.
 set(serial_cancel runs_out_around_its_grant)
+# quick_NAME selects the cases that `make check` runs, as e2e_NAME_quick.
+set(quick_resume "(costs_nothing or at_another_daemon or keeps_waiting or not_named) and (memory or redis)")
 
 file(GLOB files CONFIGURE_DEPENDS *_test.py)
 foreach(file IN LISTS files)
@@ -39,6 +41,9 @@ foreach(file IN LISTS files)
     foreach(store standalone sentinel cluster redlock postgres etcd zookeeper)
       e2e_test(${name}_${store} ${file} -k ${store})
     endforeach()
+  elseif(quick_${name})
+    e2e_test(${name} ${file} -m "not timed" -k "not (${quick_${name}})")
+    e2e_test(${name}_quick ${file} -m "not timed" -k ${quick_${name}})
   elseif(serial_${name})
     e2e_test(${name} ${file} -m "not timed" -k "not (${serial_${name}})")
     e2e_test(${name}_serial ${file} -k ${serial_${name}})
