@@ -33,9 +33,11 @@ void ShardSet::Apply(const std::vector<ClusterNode*>& primaries) {
     }
   }
   summaries.erase(nullptr);
-  for (const auto& [node, summary] : summaries) {
-    node->slots_digest = summary.digest;
-    ShardAt(summary.anchor);
+  for (const auto& [key, node] : nodes_.all()) {
+    const auto summary = summaries.find(node.get());
+    if (summary == summaries.end()) continue;
+    node->slots_digest = summary->second.digest;
+    ShardAt(summary->second.anchor);
   }
 
   std::vector<int> obsolete;

@@ -155,6 +155,8 @@ SlotGate::Commands SlotGate::Clear() {
   for (auto& [number, slot] : slots_) {
     for (std::unique_ptr<Command>& command : TakeAll(*slot)) all.push_back(std::move(command));
   }
+  // The table's order differs between runs, and the failover search has to replay.
+  std::ranges::stable_sort(all, {}, &Command::slot);
   slots_.clear();
   pausing_.clear();
   timer_.Stop();

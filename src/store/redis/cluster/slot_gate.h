@@ -11,11 +11,11 @@
 #include <deque>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "absl/container/flat_hash_set.h"
 #include "src/base/clock.h"
 #include "src/store/redis/protocol/key_layout.h"
 #include "src/store/redis/scripting/pipeline.h"
@@ -111,7 +111,7 @@ class SlotGate {
   Host& host_;
   UvTimer timer_;
   absl::flat_hash_map<int, std::unique_ptr<Slot>> slots_;
-  absl::flat_hash_set<int> pausing_;
+  std::set<int> pausing_;
 };
 
 }  // namespace holdfast::redis

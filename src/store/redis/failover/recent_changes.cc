@@ -92,7 +92,8 @@ RecentChanges::ToRepeat RecentChanges::Take(BootTime since, BootTime now) {
     out.changes.push_back({ReleaseOp{std::move(hold), ReleaseKind::kUndo, op_id}, BootTime()});
   }
   if (dropped_ >= since) out.others_until = dropped_until_;
-  for (auto& [id, lease] : leases_) {
+  // The table's order differs between runs, and the failover search has to replay.
+  for (auto& [id, lease] : std::map<std::string, Lease>(leases_.begin(), leases_.end())) {
     if (lease.changed < since || lease.end <= now) continue;
     RenewOp renewal{lease.take.hold, lease.end - now, lease.take.mode};
     if (lease.take.is<operation::Reclaim>()) {
