@@ -45,7 +45,7 @@ INCLUDES = [
     (r"", r"src/store/((memory/record|versioned/(news|state))_codec\.cc|etcd/)", r'"src/.*\.pb\.h"',
      "what is written down is known to its codec only",
      'src/store/memory/memory_store.cc: #include "src/store/memory/record.pb.h"'),
-    (r"", r"(src/store/redis|tests/bench|tests/unit/store_redis|tests/differential|tests/fuzz)/", r"[<\"]hiredis",
+    (r"", r"(src/store/redis|tests/bench|tests/unit/store_redis|tests/differential|tests/failover|tests/fuzz)/", r"[<\"]hiredis",
      "only the Redis store speaks Redis, the tests of its scripts, and the benchmark's floor",
      "server/main.cc: #include <hiredis/async.h>"),
     (r"", r"src/store/zookeeper/", r"[<\"]zookeeper/", "only the ZooKeeper store speaks ZooKeeper",

@@ -1,0 +1,356 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "tests/failover/scenario.h"
+
+#include <algorithm>
+#include <memory>
+#include <vector>
+
+#include "src/store/redis/protocol/hash_slot.h"
+#include "src/store/redis/protocol/key_layout.h"
+#include "tests/failover/daemon.h"
+
+namespace holdfast::failover {
+namespace {
+
+constexpr absl::Duration kMaxLease = absl::Seconds(6);
+// A cluster's grace periods end early only if its slots have been stable for this long.
+constexpr absl::Duration kClusterSettling = absl::Seconds(19);
+
+class Scenario {
+ public:
+  Scenario(World* world, Topology topology)
+      : world_(*world),
+        in_cluster_(topology == Topology::kCluster),
+        servers_(world, topology, 1 + world_.Below(2)),
+        checker_(world) {}
+
+  void Run();
+
+ private:
+  struct Fault {
+    const char* name;
+    size_t weight;
+    void (Scenario::*inject)();
+  };
+
+  void InjectFault();
+  void Heal();
+  Daemon& AnyDaemon();
+  size_t AnyShard();
+  // Of a key that is in use, if there is one.
+  int AnySlot();
+  void LagAll(size_t shard, absl::Duration span);
+  void PromoteAny(size_t shard);
+  void RestartLater(Server& server);
+  void StepMigration(int slot, size_t target_shard);
+
+  void Crash();
+  void CrashTwice();
+  void Failover();
+  void Failback();
+  void Restart();
+  void Flush();
+  void Stall();
+  void LagReplica();
+  void RestartReplica();
+  void FlushScripts() { servers_.PrimaryOf(AnyShard()).scripts.clear(); }
+  void MigrateSlot();
+  void ReassignSlots();
+  void StartDaemon();
+  void StopDaemon();
+  void StopDaemonInFailover();
+  void PauseDaemon() { AnyDaemon().process().Pause(world_.Millis(100, 9000)); }
+  void AbandonLocks() { AnyDaemon().AbandonLocks(); }
+  void DelayReplies() { AnyDaemon().process().DelayReplies(world_.Millis(100, 5000)); }
+  void DelayCommands() { AnyDaemon().process().DelayCommands(world_.Millis(100, 5000)); }
+  void BreakConnections() { AnyDaemon().process().BreakConnections(world_.Millis(0, 8000)); }
+
+  World& world_;
+  const bool in_cluster_;
+  Servers servers_;
+  Checker checker_;
+  const size_t acked_replicas_ = world_.Chance(10) ? 1 : 0;
+  const size_t sessionless_percent_ = world_.Chance(50) ? 30 : 0;
+  const size_t semaphore_percent_ = world_.Chance(30) ? 100 : 20;
+  std::vector<std::unique_ptr<Daemon>> daemons_;
+  std::set<size_t> removed_shards_;
+  std::set<int> migrating_;
+  size_t last_shard_ = 0;
+};
+
+void Scenario::Run() {
+  for (size_t i = 2 + world_.Below(2); i > 0; --i) StartDaemon();
+  world_.Run(world_.Millis(2000, 6000));
+  if (in_cluster_ && world_.Chance(60)) world_.Run(kClusterSettling);
+  for (size_t i = 2 + world_.Below(4); i > 0; --i) {
+    for (size_t shard = 0; shard < servers_.shards(); ++shard) {
+      Server& primary = servers_.PrimaryOf(shard);
+      if (world_.Chance(50)) primary.snapshot = primary.data;
+    }
+    InjectFault();
+    world_.Run(world_.Millis(0, world_.Chance(50) ? 500 : 5000));
+  }
+  world_.Run(kMaxLease);
+  Heal();
+  // Otherwise a store that grants nothing would pass.
+  const BootTime healed = world_.Now();
+  for (int i = 0; i < 30 && checker_.last_grant() < healed; ++i) world_.Run(absl::Seconds(1));
+  if (checker_.last_grant() < healed) world_.Fail("nothing is granted 30 s after the last fault");
+}
+
+void Scenario::InjectFault() {
+  const size_t cluster_only = in_cluster_ ? 1 : 0;
+  const Fault faults[] = {
+      {"crash", 10, &Scenario::Crash},
+      {"second failover", 6, &Scenario::CrashTwice},
+      {"failover", 5, &Scenario::Failover},
+      {"failback", 6, &Scenario::Failback},
+      {"restart", 3, &Scenario::Restart},
+      {"flush", 1, &Scenario::Flush},
+      {"stall", 2, &Scenario::Stall},
+      {"lag", 5, &Scenario::LagReplica},
+      {"replica restart", 2, &Scenario::RestartReplica},
+      {"script flush", 1, &Scenario::FlushScripts},
+      {"slot migration", 12 * cluster_only, &Scenario::MigrateSlot},
+      {"slot reassignment", 6 * cluster_only, &Scenario::ReassignSlots},
+      {"daemon start", 6, &Scenario::StartDaemon},
+      {"daemon exit", 5, &Scenario::StopDaemon},
+      {"daemon exit in a failover", 3, &Scenario::StopDaemonInFailover},
+      {"daemon pause", 3, &Scenario::PauseDaemon},
+      {"abandoned locks", 2, &Scenario::AbandonLocks},
+      {"late replies", 3, &Scenario::DelayReplies},
+      {"late commands", 2, &Scenario::DelayCommands},
+      {"broken connections", 3, &Scenario::BreakConnections},
+  };
+  std::vector<const Fault*> weighted;
+  for (const Fault& fault : faults) weighted.insert(weighted.end(), fault.weight, &fault);
+  const Fault& fault = *world_.Pick(weighted);
+  world_.Note("* fault: ", fault.name);
+  world_.Count(fault.name);
+  (this->*fault.inject)();
+}
+
+void Scenario::Heal() {
+  for (size_t shard = 0; shard < servers_.shards(); ++shard) {
+    std::vector<Server*> all = servers_.OthersOf(shard);
+    all.push_back(&servers_.PrimaryOf(shard));
+    for (Server* server : all) {
+      if (!server->running && !removed_shards_.contains(shard)) servers_.Restart(*server, {});
+    }
+  }
+  StartDaemon();
+}
+
+// ---- Servers
+
+// Often the same one again, so that faults meet.
+size_t Scenario::AnyShard() {
+  while (removed_shards_.contains(last_shard_) || world_.Chance(40)) {
+    last_shard_ = world_.Below(servers_.shards());
+  }
+  return last_shard_;
+}
+
+void Scenario::LagAll(size_t shard, absl::Duration span) {
+  for (Server* replica : servers_.OthersOf(shard)) servers_.Lag(*replica, span);
+}
+
+void Scenario::PromoteAny(size_t shard) {
+  std::vector<Server*> candidates = servers_.OthersOf(shard);
+  std::erase_if(candidates, [](Server* server) { return !server->running || !server->follows; });
+  if (!candidates.empty()) servers_.Promote(*world_.Pick(candidates));
+}
+
+// Empty, from an older snapshot, or with all of its data.
+void Scenario::RestartLater(Server& server) {
+  world_.After(world_.Millis(10, 6000), [this, &server, run_id = server.run_id] {
+    if (server.running || server.run_id != run_id || removed_shards_.contains(server.shard)) return;
+    const Keyspace choices[] = {Keyspace(), server.snapshot, server.data};
+    servers_.Restart(server, world_.Pick(choices));
+  });
+}
+
+// The primary dies with writes that no replica has.
+void Scenario::Crash() {
+  const size_t shard = AnyShard();
+  const absl::Duration unreplicated = world_.Millis(0, 1500);
+  LagAll(shard, unreplicated + absl::Milliseconds(1));
+  world_.Run(unreplicated);
+  Server& primary = servers_.PrimaryOf(shard);
+  servers_.Kill(primary);
+  world_.Run(world_.Millis(0, 800));
+  PromoteAny(shard);
+  RestartLater(primary);
+}
+
+// The successor dies too, maybe before the other replica has any of its data.
+void Scenario::CrashTwice() {
+  Crash();
+  const size_t shard = last_shard_;
+  const absl::Duration tenure = world_.Millis(0, 2500);
+  if (world_.Chance(70)) LagAll(shard, tenure + absl::Milliseconds(1));
+  world_.Run(tenure);
+  Server& successor = servers_.PrimaryOf(shard);
+  servers_.Kill(successor);
+  PromoteAny(shard);
+  RestartLater(successor);
+}
+
+void Scenario::Failover() {
+  const size_t shard = AnyShard();
+  if (world_.Chance(50)) {
+    const absl::Duration unreplicated = world_.Millis(0, 1500);
+    LagAll(shard, unreplicated + absl::Milliseconds(1));
+    world_.Run(unreplicated);
+  }
+  PromoteAny(shard);
+}
+
+// To the former primary, often before it was made a replica. A cluster promotes only replicas.
+void Scenario::Failback() {
+  const size_t shard = AnyShard();
+  Server& former = servers_.PrimaryOf(shard);
+  PromoteAny(shard);
+  const absl::Duration away = world_.Millis(100, 3000);
+  if (world_.Chance(50)) servers_.Lag(former, away + absl::Milliseconds(1));
+  world_.Run(away);
+  const bool eligible = former.running && (!in_cluster_ || former.follows != nullptr);
+  if (eligible && &former != &servers_.PrimaryOf(shard)) servers_.Promote(former);
+}
+
+void Scenario::Restart() {
+  Server& primary = servers_.PrimaryOf(AnyShard());
+  servers_.Kill(primary);
+  RestartLater(primary);
+}
+
+void Scenario::Flush() {
+  Server& primary = servers_.PrimaryOf(AnyShard());
+  primary.data = {};
+  ++primary.calls["flushall"];
+  servers_.OnWrite(primary);
+}
+
+void Scenario::Stall() {
+  Server& primary = servers_.PrimaryOf(AnyShard());
+  primary.stalled_until = std::max(primary.stalled_until, world_.Now() + world_.Millis(100, 7000));
+}
+
+void Scenario::LagReplica() {
+  servers_.Lag(*world_.Pick(servers_.OthersOf(AnyShard())), world_.Millis(500, 12'000));
+}
+
+void Scenario::RestartReplica() {
+  Server& replica = *world_.Pick(servers_.OthersOf(AnyShard()));
+  servers_.Kill(replica);
+  RestartLater(replica);
+}
+
+// ---- Slots
+
+int Scenario::AnySlot() {
+  const auto& in_use = checker_.InUse();
+  if (in_use.empty()) return static_cast<int>(world_.Below(redis::kHashSlots));
+  return redis::KeyLayout("holdfast:", 0, "any").SlotOf(world_.Pick(in_use)->acquire.hold.name);
+}
+
+void Scenario::MigrateSlot() {
+  const size_t target = AnyShard();
+  for (size_t i = 1 + world_.Below(4); i > 0; --i) {
+    const int slot = AnySlot();
+    if (migrating_.insert(slot).second) StepMigration(slot, target);
+  }
+}
+
+// One command of the migration. After a failover on either side, the operator begins again.
+void Scenario::StepMigration(int slot, size_t target_shard) {
+  const size_t source_shard = servers_.OwnerOf(slot);
+  if (source_shard == target_shard || source_shard == Servers::kNoShard) return;
+  Server& source = servers_.PrimaryOf(source_shard);
+  Server& target = servers_.PrimaryOf(target_shard);
+  const std::vector<std::string> keys = source.data.KeysOf(slot);
+  absl::Duration pause = world_.Millis(1, world_.Chance(80) ? 10 : 1500);
+  if (!source.running || !target.running) {
+    pause = absl::Seconds(2);
+  } else if (source.migrating[slot] != &target || !target.importing.contains(slot)) {
+    world_.Note("* slot ", slot, " begins to move from ", source.host, " to ", target.host);
+    source.migrating[slot] = &target;
+    target.importing[slot] = &source;
+    for (Server* server : {&source, &target}) ++server->calls["cluster|setslot"];
+  } else if (!keys.empty()) {
+    source.data.MoveTo(world_.Pick(keys), &target.data);
+    ++source.calls["migrate"];
+    for (Server* server : {&source, &target}) servers_.OnWrite(*server);
+  } else {
+    world_.Note("* slot ", slot, " has moved");
+    source.migrating.erase(slot);
+    target.importing.erase(slot);
+    for (Server* server : {&source, &target}) ++server->calls["cluster|setslot"];
+    servers_.OwnerOf(slot) = target_shard;
+    migrating_.erase(slot);
+    return;
+  }
+  world_.After(pause, [=, this] { StepMigration(slot, target_shard); });
+}
+
+// A whole shard is lost, and another one gets its slots without their data (FORGET and ADDSLOTS).
+void Scenario::ReassignSlots() {
+  if (!removed_shards_.empty() || !migrating_.empty()) return;
+  const size_t lost = AnyShard();
+  removed_shards_.insert(lost);
+  servers_.Kill(servers_.PrimaryOf(lost));
+  for (Server* replica : servers_.OthersOf(lost)) servers_.Kill(*replica);
+  const auto assign = [this](size_t from, size_t to) {
+    for (int slot = 0; slot < redis::kHashSlots; ++slot) {
+      if (servers_.OwnerOf(slot) == from) servers_.OwnerOf(slot) = to;
+    }
+  };
+  world_.Run(world_.Millis(0, 1500));
+  assign(lost, Servers::kNoShard);
+  world_.Run(world_.Millis(0, 500));
+  const size_t heir = AnyShard();
+  world_.Note("* ", servers_.PrimaryOf(heir).host, " gets the lost slots");
+  assign(Servers::kNoShard, heir);
+  ++servers_.PrimaryOf(heir).calls["cluster|addslotsrange"];
+}
+
+// ---- Daemons
+
+Daemon& Scenario::AnyDaemon() {
+  if (std::ranges::none_of(daemons_, &Daemon::running)) StartDaemon();
+  while (true) {
+    Daemon& daemon = *daemons_[world_.Below(daemons_.size())];
+    if (daemon.running()) return daemon;
+  }
+}
+
+// Some daemons are seldom used.
+void Scenario::StartDaemon() {
+  const bool seldom = daemons_.size() < 3 && world_.Chance(25);
+  daemons_.push_back(
+      std::make_unique<Daemon>(&world_, &servers_, &checker_,
+                               Daemon::Options{.name = absl::StrCat("d", daemons_.size() + 1),
+                                               .max_lease = kMaxLease,
+                                               .acked_replicas = acked_replicas_,
+                                               .acquire_interval_ms = seldom ? 3000U : 200U,
+                                               .sessionless_percent = sessionless_percent_,
+                                               .semaphore_percent = semaphore_percent_}));
+}
+
+void Scenario::StopDaemon() {
+  AnyDaemon().Exit(/*cleanly=*/world_.Chance(50));
+  if (world_.Chance(50)) StartDaemon();
+}
+
+void Scenario::StopDaemonInFailover() {
+  Daemon& daemon = AnyDaemon();
+  daemon.ExitAfterLoss(world_.Millis(0, 200));
+  Crash();
+  if (world_.Chance(50)) daemon.AbandonLocks();
+}
+
+}  // namespace
+
+void RunScenario(World& world, Topology topology) { Scenario(&world, topology).Run(); }
+
+}  // namespace holdfast::failover

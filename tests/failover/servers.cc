@@ -1,0 +1,364 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "tests/failover/servers.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "src/store/redis/protocol/hash_slot.h"
+#include "tests/failover/scripts.h"
+
+namespace holdfast::failover {
+namespace {
+
+constexpr char kMovingHost[] = "10.0.1.1";
+constexpr char kSentinelHost[] = "10.0.2.1";
+constexpr size_t kClusterShards = 3;
+
+std::string Wire(const Value& value) {
+  std::string wire;
+  AppendWire(value, &wire);
+  return wire;
+}
+
+}  // namespace
+
+Servers::Servers(World* world, Topology topology, size_t replicas)
+    : world_(*world), topology_(topology), owners_(redis::kHashSlots) {
+  const size_t shards = topology == Topology::kCluster ? kClusterShards : 1;
+  for (size_t slot = 0; slot < owners_.size(); ++slot)
+    owners_[slot] = slot * shards / owners_.size();
+  for (size_t i = 0; i < shards * (1 + replicas); ++i) {
+    Server& server = servers_.emplace_back();
+    server.host = absl::StrCat("10.0.0.", i + 1);
+    server.node_id = NewId();
+    server.shard = i % shards;
+    if (i < shards) primaries_.push_back(&server);
+    Restart(server, {});
+    server.started = world_.Now() - absl::Hours(1);
+  }
+}
+
+std::string Servers::NewId() { return absl::StrFormat("%016x", world_.Random()); }
+
+std::string Servers::Url() const {
+  if (topology_ == Topology::kAddress) return absl::StrCat("redis://", kMovingHost);
+  if (topology_ == Topology::kCluster) return "redis+cluster://10.0.0.1,10.0.0.2,10.0.0.3";
+  return absl::StrCat("redis+sentinel://", kSentinelHost, "/locks");
+}
+
+// ---- Processes and replication
+
+std::vector<Server*> Servers::OthersOf(size_t shard) {
+  std::vector<Server*> others;
+  for (Server& server : servers_) {
+    if (server.shard == shard && &server != primaries_[shard]) others.push_back(&server);
+  }
+  return others;
+}
+
+std::vector<Server*> Servers::ReplicasOf(const Server& primary) {
+  std::vector<Server*> replicas;
+  for (Server& server : servers_) {
+    if (server.follows == &primary && server.linked) replicas.push_back(&server);
+  }
+  return replicas;
+}
+
+void Servers::CloseClients(Server& server) {
+  for (const auto& [id, client] : std::exchange(server.clients, {})) client.peer->Close();
+}
+
+void Servers::Kill(Server& server) {
+  world_.Note("* ", server.host, " dies");
+  CloseClients(server);
+  server.running = server.linked = false;
+  for (Server* replica : ReplicasOf(server)) replica->linked = false;
+}
+
+void Servers::Restart(Server& server, Keyspace data) {
+  world_.Note("* ", server.host, " starts");
+  Server fresh;
+  fresh.host = server.host;
+  fresh.node_id = server.node_id;
+  fresh.shard = server.shard;
+  fresh.snapshot = server.snapshot;
+  fresh.data = std::move(data);
+  fresh.run_id = NewId();
+  fresh.repl_id = NewId();
+  fresh.started = world_.Now();
+  server = std::move(fresh);
+  Follow(server);
+  for (Server& other : servers_) {
+    if (other.follows == &server) world_.After(world_.Millis(1, 1000), [&] { Follow(other); });
+  }
+}
+
+void Servers::Promote(Server& server) {
+  Server& former = *std::exchange(primaries_[server.shard], &server);
+  world_.Note("* ", server.host, " replaces ", former.host);
+  CloseClients(former);
+  ++epoch_;
+  // A former primary that was never made a replica continues as it was.
+  if (std::exchange(server.follows, nullptr) != nullptr) {
+    server.linked = false;
+    server.former_repl_id = std::exchange(server.repl_id, NewId());
+    server.former_offset = server.offset + 1;
+    if (topology_ != Topology::kCluster) ++server.calls["replicaof"];
+  }
+  for (Server* other : OthersOf(server.shard)) {
+    world_.After(world_.Millis(1, other == &former ? 4000 : 1500), [=, this] { Follow(*other); });
+  }
+  const std::string message = absl::StrCat("locks ", former.host, " 6379 ", server.host, " 6379");
+  for (const std::shared_ptr<Peer>& peer : sentinel_subscribers_) {
+    peer->Send(Wire(Array({Text("message"), Text("+switch-master"), Text(message)})));
+  }
+}
+
+void Servers::Follow(Server& server) {
+  Server* const primary = primaries_[server.shard];
+  if (&server == primary || !server.running || (server.follows == primary && server.linked)) return;
+  server.follows = primary;
+  server.linked = false;
+  server.migrating.clear();
+  server.importing.clear();
+  for (Server* replica : ReplicasOf(server)) replica->linked = false;
+  Copy(server);
+}
+
+void Servers::Copy(Server& replica) {
+  const Server* const primary = replica.follows;
+  if (primary == nullptr || !primary->running || primary->follows != nullptr || !replica.running ||
+      world_.Now() < replica.lags_until) {
+    return;
+  }
+  replica.linked = true;
+  replica.copied_at = world_.Now();
+  replica.data = primary->data;
+  replica.offset = primary->offset;
+  replica.repl_id = primary->repl_id;
+}
+
+void Servers::Lag(Server& replica, absl::Duration span) {
+  world_.Note("* ", replica.host, " lags for ", absl::FormatDuration(span));
+  replica.lags_until = std::max(replica.lags_until, world_.Now() + span);
+  world_.At(replica.lags_until, [&] { Copy(replica); });
+}
+
+void Servers::OnWrite(Server& server) {
+  ++server.offset;
+  for (Server* replica : ReplicasOf(server)) {
+    world_.After(world_.Millis(0, 2), [=, this] { Copy(*replica); });
+  }
+}
+
+// ---- Commands
+
+void Servers::Accept(const std::string& host, const std::shared_ptr<Peer>& peer) {
+  if (host == kSentinelHost) {
+    sentinel_clients_.push_back(peer);
+    peer->on_commands = [this, index = sentinel_clients_.size() - 1](const auto& commands) {
+      const std::shared_ptr<Peer>& client = sentinel_clients_[index];
+      for (const Args& args : commands) client->Send(Wire(RunOnSentinel(client, args)));
+    };
+    return;
+  }
+  Server& server =
+      host == kMovingHost ? *primaries_[0] : *std::ranges::find(servers_, host, &Server::host);
+  const bool replaced = server.follows == nullptr && &server != primaries_[server.shard];
+  if (!server.running || replaced) return;
+  const int64_t id = ++server.last_client_id;
+  server.clients[id] = {peer};
+  peer->on_commands = [this, &server, id](std::vector<Args> commands) {
+    world_.At(server.stalled_until,
+              [=, this, &server, run_id = server.run_id, commands = std::move(commands)]() mutable {
+                if (server.run_id == run_id) Serve(server, id, std::move(commands));
+              });
+  };
+}
+
+void Servers::Serve(Server& server, int64_t client_id, std::vector<Args> commands) {
+  if (!server.clients.contains(client_id)) return;
+  Server::Client& client = server.clients.at(client_id);
+  const int64_t offset = server.offset;
+  std::string wire;
+  for (const Args& args : commands) {
+    Value reply = Run(server, client_id, args);
+    if (client.transaction.has_value() && args[0] != "MULTI") {
+      client.transaction->push_back(std::exchange(reply, Status("QUEUED")));
+    }
+    AppendWire(reply, &wire);
+  }
+  client.peer->Send(std::move(wire));
+  if (server.offset != offset) OnWrite(server);
+}
+
+Value Servers::Run(Server& server, int64_t client_id, const Args& args) {
+  Server::Client& client = server.clients.at(client_id);
+  const std::string& command = args[0];
+  const bool asking = std::exchange(client.asking, command == "ASKING");
+  if (command == "EVAL" || command == "EVALSHA") return Eval(server, asking, args);
+  if (command == "SCRIPT") return Text(*server.scripts.insert(LoadScript(args[2])).first);
+  if (command == "CLUSTER") return Cluster(server, args[1]);
+  if (command == "PING")
+    return client.subscribed ? Array({Text("pong"), Text("")}) : Status("PONG");
+  if (command == "SUBSCRIBE") {
+    client.subscribed = true;
+    return Array({Text("subscribe"), Text(args[1]), Integer(1)});
+  }
+  if (command == "WAIT") {  // as if the replicas that do not lag were instantaneous
+    const std::vector<Server*> replicas = ReplicasOf(server);
+    for (Server* replica : replicas) Copy(*replica);
+    return Integer(std::ranges::count(replicas, server.offset, &Server::offset));
+  }
+  if (command == "CLIENT") {
+    if (args[1] == "ID") return Integer(client_id);
+    if (args[1] == "INFO") return Text(absl::StrCat("laddr=", server.host, ":6379 db=0"));
+    if (args[1] != "KILL") return Status("OK");
+    const auto killed = server.clients.extract(std::stoll(args[3]));
+    if (!killed.empty()) killed.mapped().peer->Close();
+    return Integer(killed.empty() ? 0 : 1);
+  }
+  if (command == "EXEC") return Array(*std::exchange(client.transaction, std::nullopt));
+  if (command == "MULTI") client.transaction.emplace();
+  if (command == "MULTI" || command == "SELECT" || command == "ASKING") return Status("OK");
+  if (Keyspace::Knows(command)) {
+    Value redirect = Redirect(server, asking, {args[1]});
+    if (redirect.kind == Value::Kind::kError) return redirect;
+  }
+  return RunInScript(server, args);
+}
+
+Value Servers::Eval(Server& server, bool asking, const Args& args) {
+  const Args keys(args.begin() + 3, args.begin() + 3 + std::stol(args[2]));
+  Value redirect = Redirect(server, asking, keys);
+  if (redirect.kind == Value::Kind::kError) return redirect;
+  const std::string sha =
+      args[0] == "EVAL" ? *server.scripts.insert(LoadScript(args[1])).first : args[1];
+  if (!server.scripts.contains(sha)) return Error("NOSCRIPT No matching script.");
+  Value reply = RunScript(sha, args, [&](const Args& inner) {
+    const bool local = !Keyspace::Knows(inner[0]) ||
+                       Redirect(server, asking, {inner[1]}).kind != Value::Kind::kError;
+    return local ? RunInScript(server, inner)
+                 : Error("ERR Script attempted to access a non local key in a cluster node");
+  });
+  if (reply.text.starts_with("ERR script:")) world_.Fail("a script fails: " + reply.text);
+  return reply;
+}
+
+Value Servers::RunInScript(Server& server, const Args& args) {
+  const std::string& command = args[0];
+  if (Keyspace::Writes(command)) {
+    if (server.follows != nullptr) return Error("READONLY You can't write against a replica.");
+    ++server.offset;
+  }
+  if (Keyspace::Knows(command)) return server.data.Run(args, NowMs());
+  if (command == "TIME") {
+    const int64_t micros = world_.UnixMicros();
+    return Array({Text(absl::StrCat(micros / 1'000'000)), Text(absl::StrCat(micros % 1'000'000))});
+  }
+  if (command == "INFO") return Text(Info(server, args[1]));
+  // Nobody waits or watches.
+  if (command == "PUBLISH" || command == "SPUBLISH") return Integer(0);
+  if (command == "PUBSUB") return Array({Text(args[2]), Integer(0)});
+  world_.Fail("the simulated server lacks the command " + command);
+  return Error("ERR unknown command");
+}
+
+Value Servers::RunOnSentinel(const std::shared_ptr<Peer>& peer, const Args& args) {
+  if (args[0] == "PING") return Status("PONG");
+  if (args[0] == "SUBSCRIBE") {
+    sentinel_subscribers_.push_back(peer);
+    return Array({Text("subscribe"), Text(args[1]), Integer(1)});
+  }
+  if (args[1] == "MASTER") return Array({Text("config-epoch"), Text(absl::StrCat(epoch_))});
+  return Array({Text(primaries_[0]->host), Text("6379")});
+}
+
+Value Servers::Redirect(Server& server, bool asking, const Args& keys) {
+  if (topology_ != Topology::kCluster || keys.empty()) return {};
+  const int slot = redis::SlotOf(keys[0]);
+  if (OwnerOf(slot) == kNoShard) return Error("CLUSTERDOWN Hash slot not served");
+  const Server* const owner = primaries_[OwnerOf(slot)];
+  const auto present = static_cast<size_t>(
+      std::ranges::count_if(keys, [&](const auto& key) { return server.data.Has(key, NowMs()); }));
+  const Value try_again = Error("TRYAGAIN Multiple keys request during rehashing of slot");
+  if (owner != &server) {
+    if (!asking || !server.importing.contains(slot)) {
+      return Error(absl::StrCat("MOVED ", slot, " ", owner->host, ":6379"));
+    }
+    return keys.size() > 1 && present < keys.size() ? try_again : Value();
+  }
+  const auto target = server.migrating.find(slot);
+  if (target == server.migrating.end() || present == keys.size()) return {};
+  if (present > 0) return try_again;
+  return Error(absl::StrCat("ASK ", slot, " ", target->second->host, ":6379"));
+}
+
+std::string Servers::Info(Server& server, const std::string& section) {
+  if (section == "stats") return "evicted_keys:0\r\n";
+  if (section == "server") {
+    return absl::StrCat(
+        "redis_version:7.0.15\r\nredis_mode:",
+        topology_ == Topology::kCluster ? "cluster" : "standalone", "\r\nrun_id:", server.run_id,
+        "\r\nuptime_in_seconds:", absl::ToInt64Seconds(world_.Now() - server.started), "\r\n");
+  }
+  std::string text;
+  if (section == "commandstats") {
+    if (topology_ == Topology::kCluster) server.calls["cluster|slots"] = 1;
+    for (const auto& [command, calls] : server.calls) {
+      absl::StrAppend(&text, "cmdstat_", command, ":calls=", calls, ",usec=1\r\n");
+    }
+    return text;
+  }
+  const std::vector<Server*> replicas = ReplicasOf(server);
+  absl::StrAppend(&text, "role:", server.follows != nullptr ? "slave" : "master",
+                  "\r\nconnected_slaves:", replicas.size(), "\r\n");
+  for (size_t i = 0; const Server* replica : replicas) {
+    const bool lags = world_.Now() < replica->lags_until;
+    absl::StrAppend(&text, "slave", i++, ":ip=", replica->host,
+                    ",port=6379,state=online,offset=", replica->offset,
+                    ",lag=", lags ? absl::ToInt64Seconds(world_.Now() - replica->copied_at) : 0,
+                    "\r\n");
+  }
+  return absl::StrCat(text, "master_replid:", server.repl_id, "\r\nmaster_replid2:",
+                      server.former_repl_id.empty() ? "0" : server.former_repl_id,
+                      "\r\nmaster_repl_offset:", server.offset,
+                      "\r\nsecond_repl_offset:", server.former_offset, "\r\n");
+}
+
+Value Servers::Cluster(Server& server, const std::string& subcommand) {
+  if (subcommand == "INFO") {
+    return Text(absl::StrCat("cluster_state:ok\r\ncluster_current_epoch:", epoch_, "\r\n"));
+  }
+  if (subcommand == "NODES") {
+    std::string text;
+    for (const Server& node : servers_) {
+      absl::StrAppend(&text, node.node_id, " ", node.host, ":6379@16379 - - 0 0 1 connected");
+      if (&node == &server) {
+        for (const auto& [slot, target] : server.migrating) {
+          absl::StrAppend(&text, " [", slot, "->-", target->node_id, "]");
+        }
+        for (const auto& [slot, source] : server.importing) {
+          absl::StrAppend(&text, " [", slot, "-<-", source->node_id, "]");
+        }
+      }
+      text += "\n";
+    }
+    return Text(std::move(text));
+  }
+  const auto describe = [](const Server* node) {
+    return Array({Text(node->host), Integer(6379), Text(node->node_id)});
+  };
+  std::vector<Value> ranges;
+  for (size_t first = 0, end = 0; first < owners_.size(); first = end) {
+    while (end < owners_.size() && owners_[end] == owners_[first]) ++end;
+    if (owners_[first] == kNoShard) continue;
+    const Server* const primary = primaries_[owners_[first]];
+    Value& range =
+        ranges.emplace_back(Array({Integer(first), Integer(end - 1), describe(primary)}));
+    for (const Server* replica : ReplicasOf(*primary)) range.items.push_back(describe(replica));
+  }
+  return Array(std::move(ranges));
+}
+
+}  // namespace holdfast::failover
