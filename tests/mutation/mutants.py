@@ -152,25 +152,30 @@ MUTANTS = [
     ("lua-fast-grant-in-grace", GRACE, "general.lua", "CLUSTER or call.grace > call.now", "CLUSTER"),
 ]
 
-# Rules of the failover protocol, each removed as a whole: (name, the search's arguments, [(file, original text, replacement)]).
-# The random search on real servers must find two holders. Most cases are among those of `make torture`; rare ones have their own steps.
+# Rules of the failover protocol, each removed as a whole: (name, search, [(file, original text, replacement)]). The search must find
+# two holders. For Redis it is the seeded one of tests/failover. The others are arguments of the random search on real servers: most
+# of their cases are among those of `make torture`, and rare ones have their own steps.
+ADDRESS = ("failover", "*.MovingAddress")
+SENTINEL = ("failover", "*.Sentinel")
+CLUSTER = ("failover", "*.Cluster")
 ANY_ORIGIN = ("grace_rule.lua", "if facts.origin == 'elsewhere' then", "if false then")
 REMOVED_RULES = [
-    ("failback", ("sentinel", "--seeds=99,131,151"), [
+    ("failback", SENTINEL, [
         ("registry.lua", "if early and grace <= now then", "if false then"),
         ("grace_rule.lua", "facts.early and facts.grace > now", "facts.early"),
         ("grace_rule.lua", "  elseif facts.doubt then", "  elseif false then"),
         ANY_ORIGIN]),
-    # Daemons repeat lost releases, so about one sequence in ten meets a stale permit. Even seeds have one replica.
-    ("permit-reclaim", ("address", f"--seeds={','.join(map(str, range(2, 50, 2)))}", "--steps=lag:1:2,crash:0:3", "--only=permit2"), [
+    ("permit-reclaim", ADDRESS, [
         ("reclaim.lua", "(lock.mode == MODE_PERMIT or lock.mode == MODE_SHARED and", "(lock.mode ~= MODE_EXCLUSIVE and")]),
-    # The successor dies too, before the other replica has its data. Odd seeds have two replicas.
-    ("second-failover", ("address", "--seeds=1,3,5,7,9,11,13,33", "--steps=crash:8:3,failover:2:3"), [
+    ("second-failover", ADDRESS, [
         ("grace_rule.lua", " or facts.grace > now and 'the previous primary was still in a grace period'", ""),
         ("recovery.cc", "has_replicas_ || IsSessionless(request)", "has_replicas_"),
         ANY_ORIGIN]),
-    ("reassigned-slots", ("cluster", "--seeds=44,85,90"), [
+    ("reassigned-slots", CLUSTER, [
         ("cluster_grace.cc", "LostInMove(move, lost_at))", "LostInMove(move, lost_at); lost && history_.SeenFor(slot))")]),
+    # A daemon that stops cleanly is waited for if it has yet to reclaim its locks.
+    ("sign-off", ADDRESS, [
+        ("registry.lua", "local owes = grace > now and not reclaimed", "local owes = false")]),
     ("redlock-server-lists", ("redlock", "--seeds=1-3", "--steps=other-list:0:1"), [
         ("membership.cc", "if (QuorumsCanBeDisjoint(", "if (false && QuorumsCanBeDisjoint(")]),
     ("other-cluster", ("etcd", "--seeds=1,3,4"), [

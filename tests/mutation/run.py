@@ -13,6 +13,7 @@ from mutants import MUTANTS, REMOVED_RULES
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 COPY = ROOT / "build-mutation"
+SEEDS = {"HOLDFAST_SIM_SEEDS": "10000", "HOLDFAST_FAILOVER_SEEDS": "2000"}
 SEARCH_ATTEMPTS = 3  # real servers do not repeat their timing
 
 
@@ -35,7 +36,7 @@ def copy_tree():
 def run_test(command: list[pathlib.Path | str]) -> tuple[int, str]:
     """Returns the exit code and the output. A test stops at its first failure, so its servers are killed here."""
     with tempfile.TemporaryFile("w+", errors="replace") as output:  # those servers would keep a pipe open
-        test = subprocess.Popen(command, cwd=COPY, env={**os.environ, "HOLDFAST_SIM_SEEDS": "10000"}, stdin=subprocess.DEVNULL,
+        test = subprocess.Popen(command, cwd=COPY, env={**os.environ, **SEEDS}, stdin=subprocess.DEVNULL,
                                 stdout=output, stderr=subprocess.STDOUT, start_new_session=True)
         try:
             code = test.wait(1800)
@@ -62,6 +63,14 @@ def overlap_in(arguments):
         if found := re.findall(r"^(\S+ \d+): FAILED \([^)]*(?:overlap|permits)", output, re.MULTILINE):
             return ", ".join(found)
     return None
+
+
+def seeded_overlap_in(suite: tuple[str, str]) -> str | None:
+    """Runs the seeded failover search. Returns the first scenario with two holders, or None."""
+    failure = failure_of(suite)
+    if failure is not None and "two holders" not in failure:
+        sys.exit(f"another violation than two holders: {failure}")
+    return failure
 
 
 def e2e_failure_of(tests: str) -> str | None:
@@ -101,7 +110,7 @@ def planted(name, edits, files):
 
 def main():
     mutants = [(name, failure_of, suite, [edit]) for name, suite, *edit in MUTANTS]
-    mutants += [(name, overlap_in, arguments, edits) for name, arguments, edits in REMOVED_RULES]
+    mutants += [(name, seeded_overlap_in if search[0] == "failover" else overlap_in, search, edits) for name, search, edits in REMOVED_RULES]
     chosen = [mutant for mutant in mutants if mutant[0] in sys.argv[1:] or len(sys.argv) == 1]
     if len(chosen) < len(sys.argv) - 1:
         sys.exit("unknown mutant; the names are in mutants.py")
