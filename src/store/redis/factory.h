@@ -2,7 +2,7 @@
 //
 // A Store kept in one Redis server. What lies there is described in
 // key_layout.h and in the scripts; the rules for incarnations and grace are in
-// opening.h and open.lua.
+// failover/recovery.h and open.lua.
 //
 //   auto store = MakeRedisStore({.url = "redis://127.0.0.1", ...}, loop);
 //   if (!store.ok()) ...                       // the URL is wrong

@@ -89,8 +89,10 @@ void NodeStore::Open(const std::function<void()>& done) {
 }
 
 void NodeStore::ReportMaxLease() {
-  WarnOfGreaterMaxLease(max_lease_, past_.max_lease(),
-                        std::exchange(greatest_max_lease_, past_.max_lease()), node_.log());
+  const absl::Duration before = std::exchange(greatest_max_lease_, past_.max_lease());
+  if (const auto warning = MaxLeaseWarning(max_lease_, past_.max_lease(), before)) {
+    node_.log()(LogLevel::kWarn, *warning);
+  }
   cluster_.OnMaxLease(past_.max_lease());
 }
 

@@ -30,9 +30,9 @@ ShardRegistry::ShardRegistry(const RedisStoreOptions& options, const RedisUrl& u
       handshake_(&connection_, &scripts_, ScriptSet::Scope::kRegistry, log_),
       server_clock_(clock_, log_),
       pipeline_(&connection_, &scripts_, layout_, clock_, this),
-      recovery_({&connection_, &handshake_, &layout_, &scripts_, &server_clock_, last_repeat_id,
-                 &clock_, log_},
-                options.max_lease, options.no_grace, options.random(), loop, this),
+      recovery_(options.max_lease, options.no_grace, options.random(), last_repeat_id),
+      driver_({recovery_, connection_, handshake_, layout_, scripts_, server_clock_, clock_, log_},
+              loop, [this](Recovery::Effect& effect) { Apply(effect); }),
       check_timer_(loop, [this] { Check(); }),
       admission_timer_(loop, [this] { OnAdmissionTimer(); }),
       trusted_(options.no_grace) {}
@@ -49,7 +49,7 @@ Connection::Options ShardRegistry::ConnectionTo(const RedisStoreOptions& options
 }
 
 void ShardRegistry::Stop() {
-  recovery_.SignOff();
+  driver_.Stop();
   check_timer_.Stop();
   admission_timer_.Stop();
   connection_.Stop();
@@ -80,23 +80,45 @@ void ShardRegistry::SetPrimary(std::optional<RedisUrl> primary) {
 
 void ShardRegistry::OnConnected() {
   if (!primary_.has_value()) return connection_.Break("the shard has no primary");
-  handshake_.Begin([this] { recovery_.Open({}, [] {}); });
+  handshake_.Begin([this] { Open([] {}); });
 }
 
 void ShardRegistry::AskWho() {
   complete_at_.reset();
   handshake_.Repeat([this] {
-    recovery_.Open({}, [this] {
-      if (recovery_.in_use()) pipeline_.Resume();
+    Open([this] {
+      if (recovery_.ready()) pipeline_.Resume();
     });
   });
 }
 
-void ShardRegistry::OnOpened(const Opening::Outcome& opened, bool /*changed*/) {
+void ShardRegistry::Open(const std::function<void()>& done) {
+  driver_.Open({}, [this, done](const redisReply& reply) {
+    if (IsError(&reply)) OnError(reply);
+    done();
+  });
+}
+
+void ShardRegistry::Apply(Recovery::Effect& effect) {
+  if (std::holds_alternative<Recovery::WriteEntry>(effect)) {
+    WriteEntry();
+  } else if (const auto* ready = std::get_if<Recovery::Ready>(&effect)) {
+    OnReady(*ready);
+  } else if (const auto* lost = std::get_if<Recovery::DataLost>(&effect)) {
+    // Slots notice their own losses. The engine is asked here only so that it reports back.
+    loss_ = owner_.OnShardLostData(lost->why);
+  } else if (auto* repeat = std::get_if<Recovery::Repeat>(&effect)) {
+    owner_.Repeat(std::move(repeat->requests));
+  } else if (const auto* grace = std::get_if<Recovery::GraceChanged>(&effect)) {
+    if (grace->remaining <= absl::ZeroDuration()) Check();
+  }
+}
+
+void ShardRegistry::OnReady(const Recovery::Ready& ready) {
   connection_.Healthy();
-  if (opened.forgot) {
+  if (ready.lost_data) {
     log_(LogLevel::kInfo,
-         absl::StrCat("the shard at ", connection_.server().Describe(), ": ", opened.why));
+         absl::StrCat("the shard at ", connection_.server().Describe(), ": ", ready.why));
   }
   Check();
 }
@@ -104,7 +126,7 @@ void ShardRegistry::OnOpened(const Opening::Outcome& opened, bool /*changed*/) {
 void ShardRegistry::OnDisconnected(const std::string& why) {
   why_down_ = primary_.has_value() ? why : "the shard has no primary";
   complete_at_.reset();
-  recovery_.OnDisconnected();
+  driver_.Apply(recovery_.OnDisconnected());
   pipeline_.Reset();
   NoteTried();
 }
@@ -133,28 +155,27 @@ void ShardRegistry::WriteEntry() {
 
 void ShardRegistry::Encode(const Command& /*command*/, absl::string_view head,
                            absl::string_view script, RespWriter* out) {
-  recovery_.EncodeEntry(head, script, out);
+  driver_.EncodeEntry(head, script, out);
 }
 
 Pipeline::Verdict ShardRegistry::OnAnswer(std::unique_ptr<Command> command,
                                           const redisReply& reply) {
-  if (!IsError(&reply)) return recovery_.OnEntryWritten(reply, command->sent);
+  if (!IsError(&reply)) return driver_.OnEntryWritten(reply, command->sent);
   OnError(reply);
   return {};
 }
 
-// Slots notice their own losses. The engine is asked here only so that it reports back.
-void ShardRegistry::OnDataLost(const std::string& why) { loss_ = owner_.OnShardLostData(why); }
-
 void ShardRegistry::OnReclaimed(const ReclaimedOp& op) {
-  if (loss_ != 0) recovery_.OnReclaimed(op.forgets >= loss_, op.unclaimed_for);
+  if (loss_ == 0) return;
+  driver_.Apply(recovery_.OnReclaimed(op.forgets >= loss_, op.unclaimed_for, clock_.Now()));
 }
 
 std::optional<Result> ShardRegistry::Refusal(const StoreRequest& request) {
-  std::optional<Result> refusal = recovery_.Refusal(request);
+  if (!Recovery::MayRefuse(request)) return std::nullopt;
+  std::optional<Result> refusal = recovery_.Refusal(request, clock_.Now());
   if (!refusal.has_value()) return std::nullopt;
   if (clock_.Now() < std::max(resharded_until_, anchor_moves_until_)) return std::nullopt;
-  if (!recovery_.in_use()) {
+  if (!recovery_.ready()) {
     return StoreFailure{
         StoreFailureKind::kRefused, false,
         absl::StrCat("this daemon is not registered with the key's shard: ", why_down_)};
@@ -164,15 +185,11 @@ std::optional<Result> ShardRegistry::Refusal(const StoreRequest& request) {
 }
 
 void ShardRegistry::OnAdmissionTimer() {
-  if (recovery_.Admits()) return owner_.OnShardAdmits(*this);
+  if (recovery_.AdmitsAcquires(clock_.Now())) return owner_.OnShardAdmits(*this);
   admission_timer_.Start(kShardPollInterval);
 }
 
 // ---- Completeness
-
-void ShardRegistry::OnGraceChanged(absl::Duration remaining, const std::string& /*why*/) {
-  if (remaining <= absl::ZeroDuration()) Check();
-}
 
 void ShardRegistry::CheckSoon() {
   if (complete_at_.has_value() && !check_timer_.active()) check_timer_.Start(kShardPollInterval);
@@ -186,14 +203,14 @@ void ShardRegistry::Distrust() {
 }
 
 void ShardRegistry::EndGrace() {
-  if (!recovery_.in_use()) return;
+  if (!recovery_.ready()) return;
   trusted_ = true;
-  recovery_.EndGrace();
+  driver_.EndGrace();
   trusted_ = false;
 }
 
 void ShardRegistry::Check() {
-  if (!recovery_.in_use()) return;
+  if (!recovery_.ready()) return;
   static_assert(call_arg::kMarker == 1 && shard_arg::kSlots == 2 && shard_arg::kTrusted == 3);
   const std::string digest = std::exchange(distrusted_, false) ? "" : digest_;
   const std::string trusted(std::exchange(trusted_, false) ? kYes : "");

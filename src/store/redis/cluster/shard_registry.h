@@ -13,14 +13,12 @@
 #include <string>
 #include <vector>
 
-#include "src/store/redis/failover/recovery.h"
+#include "src/store/redis/failover/recovery_driver.h"
 #include "src/store/redis/node/options.h"
 
 namespace holdfast::redis {
 
-class ShardRegistry final : private Connection::Owner,
-                            private Pipeline::Host,
-                            private Recovery::Host {
+class ShardRegistry final : private Connection::Owner, private Pipeline::Host {
  public:
   class Owner {
    public:
@@ -31,7 +29,7 @@ class ShardRegistry final : private Connection::Owner,
     virtual void OnShardTried() = 0;
     // Emits kForgot, and returns how many have been emitted.
     virtual uint64_t OnShardLostData(const std::string& why) = 0;
-    // As in Recovery::Host.
+    // See Recovery::Repeat.
     virtual void Repeat(std::vector<StoreRequest> requests) = 0;
     // complete_at() has advanced.
     virtual void OnShardComplete(ShardRegistry& shard) = 0;
@@ -73,7 +71,9 @@ class ShardRegistry final : private Connection::Owner,
     recovery_.NoteChange(request, sent, result);
   }
   void OnReclaimed(const ReclaimedOp& op);
-  void OnRepeated(uint64_t id, const Result& result) { recovery_.OnRepeated(id, result); }
+  void OnRepeated(uint64_t id, const Result& result) {
+    driver_.Apply(recovery_.OnRepeated(id, result, clock_.Now()));
+  }
 
  private:
   Connection::Options ConnectionTo(const RedisStoreOptions& options, const RedisUrl& url);
@@ -92,12 +92,11 @@ class ShardRegistry final : private Connection::Owner,
   void AskWho() override;
   void GiveUp(const std::string& why) override { connection_.Break(why); }
 
-  void WriteEntry() override;
-  void OnOpened(const Opening::Outcome& opened, bool changed) override;
-  void OnError(const redisReply& reply) override;
-  void OnDataLost(const std::string& why) override;
-  void Repeat(std::vector<StoreRequest> requests) override { owner_.Repeat(std::move(requests)); }
-  void OnGraceChanged(absl::Duration remaining, const std::string& why) override;
+  void Apply(Recovery::Effect& effect);
+  void Open(const std::function<void()>& done);
+  void WriteEntry();
+  void OnReady(const Recovery::Ready& ready);
+  void OnError(const redisReply& reply);
 
   Owner& owner_;
   const Clock& clock_;
@@ -110,6 +109,7 @@ class ShardRegistry final : private Connection::Owner,
   ServerClock server_clock_;
   Pipeline pipeline_;
   Recovery recovery_;
+  RecoveryDriver driver_;
   UvTimer check_timer_;
   UvTimer admission_timer_;
 

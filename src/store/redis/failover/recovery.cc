@@ -5,12 +5,20 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
 #include "src/base/durations.h"
-#include "src/store/redis/net/unreachable.h"
-#include "src/store/redis/protocol/answer_shape.h"
 
 namespace holdfast::redis {
 namespace {
+
+constexpr int64_t kWritesPerPause = 4;
+// Bounds how long a new daemon waits for this one to reset the replica list.
+constexpr absl::Duration kMaxWriteInterval = absl::Seconds(5);
+// While clients wait for what this daemon finds out.
+constexpr absl::Duration kUrgentInterval = absl::Milliseconds(100);
+// While this daemon waits for a reset. Connected replicas have its entry before the first interval
+// ends.
+constexpr absl::Duration kResetPollInterval = absl::Milliseconds(250);
 
 constexpr char kRaisedMaxLease[] =
     "this daemon has a greater --max-lease than the others, and waits until they have read it";
@@ -32,124 +40,213 @@ bool IsSessionless(const StoreRequest& request) {
 
 }  // namespace
 
-void WarnOfGreaterMaxLease(absl::Duration own, absl::Duration greatest, absl::Duration before,
-                           const LogFunction& log) {
-  if (greatest == before || greatest < own + absl::Milliseconds(1)) return;
-  log(LogLevel::kWarn,
-      absl::StrCat("another daemon on this store has --max-lease=", DurationText(greatest),
-                   " and this one has ", DurationText(own),
-                   "; grace periods follow the greater value. Use the same value on all daemons"));
+std::optional<std::string> MaxLeaseWarning(absl::Duration own, absl::Duration greatest,
+                                           absl::Duration before) {
+  if (greatest == before || greatest < own + absl::Milliseconds(1)) return std::nullopt;
+  return absl::StrCat(
+      "another daemon on this store has --max-lease=", DurationText(greatest), " and this one has ",
+      DurationText(own),
+      "; grace periods follow the greater value. Use the same value on all daemons");
 }
 
-Recovery::Recovery(const Parts& parts, absl::Duration max_lease, bool no_grace, uint64_t instance,
-                   uv_loop_t* loop, Host* host)
-    : parts_(parts),
-      max_lease_(max_lease),
-      clock_(*parts.clock),
-      host_(*host),
-      registration_(max_lease, instance, parts.connection, loop, clock_,
-                    {[this] {
-                       if (in_use_) host_.WriteEntry();
-                     },
-                     [this] { OnStanding(); }}),
-      opening_(parts.connection, parts.handshake, *parts.layout, *parts.scripts, no_grace, clock_,
-               registration_.life(), *parts.server_clock),
+Recovery::Recovery(absl::Duration max_lease, bool no_grace, uint64_t instance,
+                   uint64_t* last_repeat_id)
+    : max_lease_(max_lease),
+      instance_(
+          absl::StrFormat("%016x:%d", instance,
+                          absl::ToInt64Milliseconds(absl::Ceil(max_lease, absl::Milliseconds(1))))),
+      no_grace_(no_grace),
+      standing_(max_lease),
       recent_changes_(max_lease),
-      reclaim_(parts.last_repeat_id),
-      grace_timer_(loop, [this] { OnGraceTimer(); }),
-      replicas_timer_(loop, [this] { OnStanding(); }) {}
+      reclaim_(last_repeat_id) {}
 
-void Recovery::Open(Opening::Past past, const std::function<void()>& done) {
-  past.held_until = held_until_;
-  past.reset = registration_.reset();
-  opening_.Open(past,
-                [this, done](absl::StatusOr<Opening::Outcome> outcome, const redisReply& reply) {
-                  if (outcome.ok()) {
-                    OnOutcome(*std::move(outcome));
-                  } else {
-                    host_.OnError(reply);
-                    parts_.connection->Break(std::string(outcome.status().message()));
-                  }
-                  done();
-                });
-}
-
-void Recovery::OnOutcome(Opening::Outcome opened) {
-  if (!opened.same_server) parts_.server_clock->Reset();
-  parts_.server_clock->Observe(opened.server_ms, opened.sent);
-  repl_id_ = opened.repl_id;
-  NoteEntry(opened.entry, opened.early, opened.sent);
-  if (in_use_ || opened.forgot || !registration_.standing().waits_for_replicas()) {
-    return Use(opened);
+Recovery::Effects Recovery::OnTimer(Timer timer, BootTime now) {
+  switch (timer) {
+    case Timer::kHeartbeat:
+      effects_.emplace_back(SetTimer{Timer::kHeartbeat, HeartbeatInterval(), /*aligned=*/true});
+      next_write_ = now;
+      OnRegistrationTimer(now);
+      break;
+    case Timer::kRegistration:
+      OnRegistrationTimer(now);
+      break;
+    case Timer::kReplicaWait:
+      OnAdmitted(now);
+      break;
+    case Timer::kGrace:
+      if (reported_grace_until_ > now) {
+        effects_.emplace_back(SetTimer{Timer::kGrace, reported_grace_until_ - now});
+      } else {
+        UpdateGrace(absl::ZeroDuration(), "the grace period has ended", now);
+      }
   }
-  // The replicas usually have the entry in a moment. Waiting avoids reporting a grace period.
-  awaiting_replicas_ = std::move(opened);
-  replicas_timer_.Start(kReplicaWait);
+  return TakeEffects();
 }
 
-void Recovery::NoteEntry(const Standing::Entry& entry, bool early, BootTime sent) {
-  opening_.NoteWritten(sent);
-  opening_.NoteMaxLease(entry.max_lease);
-  WarnOfGreaterMaxLease(max_lease_, entry.max_lease,
-                        std::exchange(greatest_max_lease_, entry.max_lease), parts_.log);
-  has_replicas_ = !entry.replicas.empty() || entry.connected > 0;
-  host_.OnReplication(has_replicas_ ? repl_id_ : "");
-  registration_.OnWritten(entry, early, sent);
+// ---- The marker
+
+Recovery::Facts Recovery::FactsForOpen(BootTime now) const {
+  return {.instance = instance_,
+          .no_grace = no_grace_,
+          .last_marker = opened_marker_,
+          .since_write = now - written_at_,
+          .max_lease = greatest_max_lease_,
+          .holds_for = held_until_ - now,
+          .reset = reset_};
 }
 
-void Recovery::Use(const Opening::Outcome& opened) {
+Recovery::Effects Recovery::OnOpened(Opened opened, BootTime now) {
+  no_grace_ = false;
+  const std::string last_marker = std::exchange(opened_marker_, opened.marker);
+  opened.entry.new_opening = last_marker != opened.marker;
+  const bool lost_data = opened.entry.new_opening && !last_marker.empty();
+  repl_id_ = opened.repl_id;
+  UpdateEntry(opened.entry, opened.early, opened.sent, now);
+  if (ready_ || lost_data || !standing_.waits_for_replicas()) {
+    BecomeReady(opened, lost_data, now);
+  } else {
+    // The replicas usually have the entry in a moment. Waiting avoids reporting a grace period.
+    awaiting_replicas_ = std::move(opened);
+    effects_.emplace_back(SetTimer{Timer::kReplicaWait, kReplicaWait});
+  }
+  return TakeEffects();
+}
+
+void Recovery::BecomeReady(const Opened& opened, bool lost_data, BootTime now) {
   const bool changed = marker_ != opened.marker || opened.grace > absl::ZeroDuration();
   marker_ = opened.marker;
-  in_use_ = true;
-  host_.OnOpened(opened, changed);
-  if (opened.forgot) {
+  ready_ = true;
+  effects_.emplace_back(Ready{changed, lost_data, opened.grace, opened.why});
+  if (lost_data) {
     recent_changes_.set_restoring(true);
-    RecentChanges::ToRepeat recent = recent_changes_.Take(opened.dated, clock_.Now());
-    std::vector<StoreRequest> repeats =
-        reclaim_.Begin(opened.early ? std::move(recent) : RecentChanges::ToRepeat());
-    host_.OnDataLost(opened.why);
-    host_.Repeat(std::move(repeats));
+    RecentChanges::ToRepeat recent =
+        recent_changes_.Take(opened.sent - opened.age - kClockSkew, now);
+    effects_.emplace_back(DataLost{opened.why});
+    // A full grace period outlasts whatever the recent changes would restore.
+    effects_.emplace_back(
+        Repeat{reclaim_.Begin(opened.early ? std::move(recent) : RecentChanges::ToRepeat())});
   }
-  NoteGrace(opened.grace, opened.why);
+  UpdateGrace(opened.grace, opened.why, now);
 }
 
-void Recovery::OnStanding() {
-  if (awaiting_replicas_.has_value()) return Use(*std::exchange(awaiting_replicas_, std::nullopt));
-  if (in_use_) ReportGrace("every replica knows this daemon");
-}
-
-void Recovery::OnDisconnected() {
-  in_use_ = false;
+Recovery::Effects Recovery::OnDisconnected() {
+  ready_ = heartbeat_runs_ = false;
   awaiting_replicas_.reset();
-  replicas_timer_.Stop();
-  registration_.OnDisconnected();
-}
-
-void Recovery::SignOff() {
-  if (in_use_) {
-    leaves_ = std::max(held_until_ - clock_.Now(), absl::ZeroDuration());
-    host_.WriteEntry();
+  standing_.OnLeft();
+  next_write_ = BootTime::Infinite();
+  for (const Timer timer : {Timer::kReplicaWait, Timer::kHeartbeat, Timer::kRegistration}) {
+    effects_.emplace_back(SetTimer{timer, std::nullopt});
   }
-  OnDisconnected();
-  grace_timer_.Stop();
+  return TakeEffects();
 }
 
-std::optional<Result> Recovery::Refusal(const StoreRequest& request) const {
-  const auto* const acquire = std::get_if<AcquireOp>(&request.op);
-  if (acquire == nullptr && !std::holds_alternative<RenewOp>(request.op)) return std::nullopt;
-  const BootTime now = clock_.Now();
-  const Standing& standing = registration_.standing();
-  if (standing.Counts(now)) return std::nullopt;
-  if (acquire != nullptr) {
-    const bool too_long = !acquire->replays() && standing.IsTooLong(acquire->lease, now);
+// ---- The registry
+
+RegistryCall Recovery::Entry(BootTime now) const {
+  // A daemon that signs off makes the next reset, whatever its number is.
+  const int64_t reset = signs_off_for_.has_value() ? 1 : reset_;
+  return {.life = instance_,
+          .reclaimed = marker_ == reclaimed_marker_ && now >= unrestored_until_,
+          .leaves = signs_off_for_,
+          .reset = standing_.Counts(now) ? reset : 0,
+          .wants_reset = standing_.WantedReset(now)};
+}
+
+Recovery::Effects Recovery::OnEntryWritten(const Standing::Entry& entry, absl::Duration grace,
+                                           bool early, BootTime sent, BootTime now) {
+  UpdateEntry(entry, early && grace > absl::ZeroDuration(), sent, now);
+  UpdateGrace(grace, "every daemon has reclaimed its locks", now);
+  return TakeEffects();
+}
+
+void Recovery::UpdateEntry(const Standing::Entry& entry, bool early, BootTime sent, BootTime now) {
+  written_at_ = sent;
+  const absl::Duration before = std::exchange(greatest_max_lease_, entry.max_lease);
+  if (std::optional<std::string> warning = MaxLeaseWarning(max_lease_, entry.max_lease, before)) {
+    effects_.emplace_back(Warn{*std::move(warning)});
+  }
+  has_replicas_ = !entry.replicas.empty() || entry.connected > 0;
+  effects_.emplace_back(ExpectReplicationId{has_replicas_ ? repl_id_ : ""});
+
+  if (entry.new_opening) reset_ = 0;
+  if (entry.new_opening || !standing_.Counts(sent)) admitted_ = false;
+  standing_.OnWritten(entry, sent);
+  if (!std::exchange(heartbeat_runs_, true)) {
+    effects_.emplace_back(SetTimer{Timer::kHeartbeat, sent + HeartbeatInterval() - now});
+  }
+  if (early || standing_.WantedReset(now) != 0) {
+    next_write_ = std::min(next_write_, sent + (early ? kUrgentInterval : kResetPollInterval));
+  }
+  // Only a daemon that every listed replica knows may reset the list for another.
+  if (entry.reset_wanted > std::max(entry.resets, reset_) && standing_.Counts(now)) {
+    reset_ = entry.reset_wanted;
+    next_write_ = now;
+  }
+  if (standing_.waits_for_replicas()) effects_.emplace_back(ReadReplicas{});
+  ScheduleRegistration(now);
+}
+
+absl::Duration Recovery::HeartbeatInterval() const {
+  return std::min(PauseAfter(max_lease_) / kWritesPerPause, kMaxWriteInterval);
+}
+
+Recovery::Effects Recovery::OnReplicas(const ServerInfo& server, BootTime now) {
+  standing_.OnReplicas(server, now);
+  ScheduleRegistration(now);
+  return TakeEffects();
+}
+
+void Recovery::OnRegistrationTimer(BootTime now) {
+  standing_.Settle(now);
+  if (now >= next_write_) {
+    next_write_ = BootTime::Infinite();
+    if (ready_) effects_.emplace_back(WriteEntry{});
+  } else if (standing_.waits_for_replicas()) {
+    effects_.emplace_back(ReadReplicas{});
+  }
+  ScheduleRegistration(now);
+}
+
+void Recovery::ScheduleRegistration(BootTime now) {
+  const bool admits = standing_.Counts(now);
+  if (admits && !std::exchange(admitted_, true)) OnAdmitted(now);
+  BootTime next = next_write_;
+  if (!admits) next = std::min(next, now + std::min(kUrgentInterval, standing_.Remaining(now)));
+  SetTimer timer{Timer::kRegistration, std::nullopt};
+  if (!next.is_infinite()) timer.after = std::max(next - now, absl::Milliseconds(1));
+  effects_.emplace_back(timer);
+}
+
+// Grants are admitted, or a new connection has waited long enough for that.
+void Recovery::OnAdmitted(BootTime now) {
+  if (const std::optional<Opened> opened = std::exchange(awaiting_replicas_, std::nullopt)) {
+    return BecomeReady(*opened, /*lost_data=*/false, now);
+  }
+  if (ready_) ReportGrace("every replica knows this daemon", now);
+}
+
+Recovery::Effects Recovery::SignOff(BootTime now) {
+  if (ready_) {
+    signs_off_for_ = std::max(held_until_ - now, absl::ZeroDuration());
+    effects_.emplace_back(WriteEntry{});
+  }
+  return TakeEffects();
+}
+
+// ---- Requests
+
+std::optional<Result> Recovery::Refusal(const StoreRequest& request, BootTime now) const {
+  if (standing_.Counts(now)) return std::nullopt;
+  if (const auto* const acquire = std::get_if<AcquireOp>(&request.op)) {
+    const bool too_long = !acquire->replays() && standing_.IsTooLong(acquire->lease, now);
     if (acquire->passes_grace() && !too_long) return std::nullopt;
-    return InGrace{standing.Remaining(now)};
+    return InGrace{standing_.Remaining(now)};
   }
   // Not shortened instead: the engine times the next renewal by the lease that it asked for.
-  if (standing.IsTooLong(std::get<RenewOp>(request.op).lease, now)) {
+  if (standing_.IsTooLong(std::get<RenewOp>(request.op).lease, now)) {
     return StoreFailure{StoreFailureKind::kRefused, false, kRaisedMaxLease};
   }
-  if (standing.IsKnown(now)) return std::nullopt;
+  if (standing_.IsKnown(now)) return std::nullopt;
   return StoreFailure{StoreFailureKind::kRefused, false,
                       "this daemon was paused, so the replicas may lack its registration"};
 }
@@ -165,104 +262,62 @@ void Recovery::NoteChange(const StoreRequest& request, BootTime sent, const Resu
   if (has_replicas_ || IsSessionless(request)) recent_changes_.Note(request, result, sent);
 }
 
-void Recovery::OnReclaimed(bool current, absl::Duration unclaimed_for) {
+// ---- Reclaiming
+
+Recovery::Effects Recovery::OnReclaimed(bool current, absl::Duration unclaimed_for, BootTime now) {
   if (current) recent_changes_.set_restoring(false);
-  reclaim_.OnEngineDone(current, clock_.Now() + unclaimed_for);
-  ReportReclaimed();
+  reclaim_.OnEngineDone(current, now + unclaimed_for);
+  ReportReclaimed(now);
+  return TakeEffects();
 }
 
-void Recovery::OnRepeated(uint64_t id, const Result& result) {
-  if (reclaim_.OnRepeated(id, result)) ReportReclaimed();
+Recovery::Effects Recovery::OnRepeated(uint64_t id, const Result& result, BootTime now) {
+  if (reclaim_.OnRepeated(id, result)) ReportReclaimed(now);
+  return TakeEffects();
 }
 
-void Recovery::ReportReclaimed() {
-  if (const std::optional<BootTime> at = reclaim_.CompleteAt()) {
-    registration_.Reclaimed(marker_, *at);
-  }
+void Recovery::ReportReclaimed(BootTime now) {
+  const std::optional<BootTime> complete_at = reclaim_.CompleteAt();
+  if (!complete_at.has_value()) return;
+  reclaimed_marker_ = marker_;
+  unrestored_until_ = *complete_at;
+  next_write_ = std::min(next_write_, *complete_at);
+  ScheduleRegistration(now);
 }
 
-void Recovery::EncodeEntry(absl::string_view head, absl::string_view script,
-                           RespWriter* out) const {
-  out->Begin(2 + kRegistryArgs);
-  out->Arg(head);
-  out->Arg(script);
-  const BootTime now = clock_.Now();
-  const Standing& standing = registration_.standing();
-  // A daemon that leaves makes the next reset, whatever its number is.
-  const int64_t reset = leaves_.has_value() ? 1 : registration_.reset();
-  EncodeRegistry(marker_,
-                 {.life = registration_.life(),
-                  .reclaimed = registration_.HasReclaimed(marker_),
-                  .leaves = leaves_,
-                  .reset = standing.Counts(now) ? reset : 0,
-                  .wants_reset = standing.WantedReset(now)},
-                 *parts_.layout, out);
+// ---- The grace period
+
+Recovery::Effects Recovery::OnGrace(absl::Duration remaining, const std::string& why,
+                                    BootTime now) {
+  UpdateGrace(remaining, why, now);
+  return TakeEffects();
 }
 
-Pipeline::Verdict Recovery::OnEntryWritten(const redisReply& reply, BootTime sent) {
-  const Outcome outcome = DecodeOutcome(reply, 0);
-  if (outcome.kind == Outcome::Kind::kNewIncarnation) {
-    NoteGrace(outcome.grace, kDataIsAnother);
-    return {nullptr, true};  // opening again writes the entry
-  }
-  using namespace registry_row;
-  if (!HasCells(reply, kShape)) return {};
-  parts_.server_clock->Observe(reply.element[kNow]->integer, sent);
-  const bool early = reply.element[kEarly]->integer != 0;
-  const absl::Duration grace = absl::Milliseconds(reply.element[kGrace]->integer);
-  Standing::Entry entry;
-  entry.blind = absl::Milliseconds(reply.element[kBlind]->integer);
-  entry.replicas = TextsOf(*reply.element[kReplicas]);
-  entry.max_lease = absl::Milliseconds(reply.element[kMaxLease]->integer);
-  entry.connected = reply.element[kConnected]->integer;
-  entry.resets = reply.element[kResets]->integer;
-  entry.reset_wanted = reply.element[kResetWanted]->integer;
-  NoteEntry(entry, early && grace > absl::ZeroDuration(), sent);
-  NoteGrace(grace, "every daemon has reclaimed its locks");
-  return {};
+void Recovery::UpdateGrace(absl::Duration remaining, const std::string& why, BootTime now) {
+  server_grace_until_ = now + remaining;
+  ReportGrace(why, now);
 }
 
-void Recovery::NoteGrace(absl::Duration remaining, const std::string& why) {
-  server_grace_until_ = clock_.Now() + remaining;
-  ReportGrace(why);
-}
-
-void Recovery::ReportGrace(const std::string& why) {
-  const BootTime now = clock_.Now();
+// To the engine, this daemon's wait for the replicas is a grace period too.
+void Recovery::ReportGrace(const std::string& why, BootTime now) {
   const absl::Duration of_server = server_grace_until_ - now;
-  const absl::Duration unknown = registration_.standing().Remaining(now);
-  const absl::Duration remaining = std::max(of_server, unknown);
+  const absl::Duration of_daemon = standing_.Remaining(now);
+  const absl::Duration remaining = std::max(of_server, of_daemon);
   const bool reported = reported_grace_until_ != BootTime();
   if (remaining <= absl::ZeroDuration()) {
     if (!reported) return;
     reported_grace_until_ = BootTime();
-    grace_timer_.Stop();
-    host_.Repeat(reclaim_.TakeReleases());
-    return host_.OnGraceChanged(absl::ZeroDuration(), why);
+    effects_.emplace_back(SetTimer{Timer::kGrace, std::nullopt});
+    effects_.emplace_back(Repeat{reclaim_.TakeReleases()});
+    effects_.emplace_back(GraceChanged{absl::ZeroDuration(), why});
+    return;
   }
   const BootTime until = now + remaining;
   if (reported && absl::AbsDuration(until - reported_grace_until_) < kGraceTolerance) return;
   reported_grace_until_ = until;
-  grace_timer_.Start(remaining);
-  const char* const own =
-      registration_.standing().IsAnnouncing(now) ? kRaisedMaxLease : kMissingReplica;
-  host_.OnGraceChanged(remaining, unknown > of_server ? own : why);
-}
-
-void Recovery::OnGraceTimer() {
-  const absl::Duration left = reported_grace_until_ - clock_.Now();
-  if (left > absl::ZeroDuration()) return grace_timer_.Start(left);
-  NoteGrace(absl::ZeroDuration(), "the grace period has ended");
-}
-
-void Recovery::EndGrace() {
-  if (!in_use_) return;
-  parts_.connection->Call(
-      {"EVAL", parts_.scripts->end_grace_text(), "1", parts_.layout->state_key(), marker_},
-      [this](const redisReply* reply) {
-        if (IsError(reply)) parts_.log(LogLevel::kWarn, WhyUnfit("EVAL", TextOf(reply)));
-      });
-  host_.WriteEntry();  // its response carries the remaining grace
+  effects_.emplace_back(SetTimer{Timer::kGrace, remaining});
+  const char* const own = standing_.IsAnnouncing(now) ? kRaisedMaxLease : kMissingReplica;
+  effects_.emplace_back(GraceChanged{remaining, of_daemon > of_server ? own : why});
 }
 
 }  // namespace holdfast::redis

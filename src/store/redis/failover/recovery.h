@@ -1,133 +1,201 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // This daemon's part in the failover protocol of one primary and its replicas
-// (docs/store-internals.md): it opens the marker, keeps the registry entry, reports "reclaimed"
-// after data loss, and follows the grace period.
+// (docs/store-internals.md, "Failover"). It keeps a key from getting two holders when the server
+// loses writes:
 //
-// Everything happens on the loop's thread.
+//  * It compares the data's marker with the last one, and has the daemon's locks reclaimed if they
+//    differ. The scripts decide the grace period from the facts that it supplies.
+//  * It keeps the daemon's entry in the registry, and refuses grants until every replica that could
+//    be promoted has that entry (Standing).
+//  * It reports "reclaimed" only when all that a client may rely on is in the data again or has
+//    expired (ReclaimProgress). The grace period can end early once every daemon has.
+//
+// It is a pure state machine: each event takes the time and returns effects. RecoveryDriver
+// connects it to a server.
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <string>
+#include <variant>
 #include <vector>
 
-#include "src/store/redis/failover/opening.h"
+#include "src/base/clock.h"
 #include "src/store/redis/failover/recent_changes.h"
 #include "src/store/redis/failover/reclaim_progress.h"
-#include "src/store/redis/failover/registration.h"
-#include "src/store/redis/failover/server_clock.h"
-#include "src/store/redis/scripting/pipeline.h"
+#include "src/store/redis/failover/standing.h"
+#include "src/store/redis/protocol/codec.h"
 
 namespace holdfast::redis {
 
 // The reason for a grace period that a script has opened.
 inline constexpr char kDataIsAnother[] = "it has lost data, or its data comes from another server";
 
-// Logs a warning when the greatest --max-lease among the daemons changes and exceeds this one's.
-void WarnOfGreaterMaxLease(absl::Duration own, absl::Duration greatest, absl::Duration before,
-                           const LogFunction& log);
+// The warning to log if the greatest --max-lease among the daemons has changed and exceeds `own`.
+std::optional<std::string> MaxLeaseWarning(absl::Duration own, absl::Duration greatest,
+                                           absl::Duration before);
 
 class Recovery {
  public:
-  class Host {
-   public:
-    virtual ~Host() = default;
-    // Sends a Script::kRegistry call behind all earlier calls. See EncodeEntry and OnEntryWritten.
-    virtual void WriteEntry() = 0;
-    // The server can be used under marker(). `changed`: the marker is new, or a grace period runs.
-    virtual void OnOpened(const Opening::Outcome& opened, bool changed) = 0;
-    // The data may lack holds. Call OnReclaimed() when the engine has restored them.
-    virtual void OnDataLost(const std::string& why) = 0;
-    // Sends these, and passes their results to OnRepeated().
-    virtual void Repeat(std::vector<StoreRequest> requests) = 0;
-    // What remains of the grace period has changed; 0: it is over.
-    virtual void OnGraceChanged(absl::Duration remaining, const std::string& why) = 0;
-    // The server has refused to open the marker. The connection is broken next.
-    virtual void OnError(const redisReply& /*reply*/) {}
-    // The replication id that writes must be confirmed against; empty without replicas.
-    virtual void OnReplication(const std::string& /*repl_id*/) {}
+  enum class Timer {
+    kHeartbeat,     // the regular write of the registry entry
+    kRegistration,  // an extra write, or the next look at the replicas; dropped while disconnected
+    kReplicaWait,   // a new connection is used even though a replica lacks the entry
+    kGrace,         // the reported grace period ends
   };
 
-  // All of these outlive the Recovery.
-  struct Parts {
-    Connection* connection;
-    Handshake* handshake;
-    const KeyLayout* layout;
-    const ScriptSet* scripts;
-    ServerClock* server_clock;
-    uint64_t* last_repeat_id;  // starts at kFirstRepeatId
-    const Clock* clock;
-    LogFunction log;
+  // ---- Effects
+  struct SetTimer {
+    Timer timer;
+    std::optional<absl::Duration> after;  // nullopt stops it
+    bool aligned = false;                 // see BeatTimer
   };
+  // Read how far the replicas are, and pass it to OnReplicas().
+  struct ReadReplicas {};
+  struct Warn {
+    std::string text;
+  };
+  // Send registry.lua with Entry(), behind all earlier calls.
+  struct WriteEntry {};
+  // Writes count only while the server has this replication id. It is empty without replicas.
+  struct ExpectReplicationId {
+    std::string id;
+  };
+  // Requests may be sent from now on, under marker().
+  struct Ready {
+    bool changed;  // the marker is new, or a grace period runs
+    bool lost_data;
+    absl::Duration grace;
+    std::string why;
+  };
+  // The data may lack holds. The engine has to reclaim them, and OnReclaimed() follows.
+  struct DataLost {
+    std::string why;
+  };
+  // Send these, and pass their results to OnRepeated().
+  struct Repeat {
+    std::vector<StoreRequest> requests;
+  };
+  struct GraceChanged {
+    absl::Duration remaining;  // 0: it is over
+    std::string why;
+  };
+  using Effect = std::variant<SetTimer, ReadReplicas, Warn, WriteEntry, ExpectReplicationId, Ready,
+                              DataLost, Repeat, GraceChanged>;
+  using Effects = std::vector<Effect>;
 
-  // `instance` is random. `no_grace` applies to the first successful Open() only.
-  Recovery(const Parts& parts, absl::Duration max_lease, bool no_grace, uint64_t instance,
-           uv_loop_t* loop, Host* host);
+  // `instance` is random. `no_grace` applies to the first OnOpened() only. `last_repeat_id` starts
+  // at kFirstRepeatId, and is shared by all machines whose repeats take the same path.
+  Recovery(absl::Duration max_lease, bool no_grace, uint64_t instance, uint64_t* last_repeat_id);
 
-  // After each handshake. It sets `past.held_until` and `past.reset` itself. `done` is called once
-  // the server has responded; if it cannot be used, the connection is broken first.
-  void Open(Opening::Past past, const std::function<void()>& done);
-  void OnDisconnected();
-  // Tells the registry that no failover need wait for this daemon, and stops the timers. No result
-  // may be delivered after it.
-  void SignOff();
+  // ---- Opening the marker (open.lua), after each handshake
+  // What this daemon knows that the server may not.
+  struct Facts {
+    std::string instance;  // its name in the registry: a random id, a colon, its max lease in ms
+    bool no_grace;
+    std::string last_marker;     // empty: it has never opened one
+    absl::Duration since_write;  // of its registry entry
+    // The greatest among the daemons. A grace period lasts that long even if the data has lost it.
+    absl::Duration max_lease;
+    absl::Duration holds_for;  // until the last lease ends that it has granted or renewed
+    int64_t reset;  // its last reset of the replica list; data without it gets a full grace period
+  };
+  Facts FactsForOpen(BootTime now) const;
+  struct Opened {
+    std::string marker;
+    absl::Duration grace;  // what remains of it; 0: none
+    std::string why;       // of the grace period, or of there being none
+    bool early = false;    // it may end early
+    absl::Duration age;    // of the data: earlier writes are in it
+    std::string repl_id;
+    Standing::Entry entry;  // the script has written this daemon's
+    BootTime sent;
+  };
+  [[nodiscard]] Effects OnOpened(Opened opened, BootTime now);
+  [[nodiscard]] Effects OnDisconnected();
+
+  // ---- The registry (registry.lua)
+  RegistryCall Entry(BootTime now) const;
+  // `early`: the grace period may end early.
+  [[nodiscard]] Effects OnEntryWritten(const Standing::Entry& entry, absl::Duration grace,
+                                       bool early, BootTime sent, BootTime now);
+  [[nodiscard]] Effects OnReplicas(const ServerInfo& server, BootTime now);
+  // Writes that no failover need wait for this daemon. No result may be delivered after it.
+  [[nodiscard]] Effects SignOff(BootTime now);
+
+  // ---- Reclaiming, and the grace period
+  // `current`: the engine had received the last DataLost. Holds that it no longer serves may be in
+  // use for `unclaimed_for`.
+  [[nodiscard]] Effects OnReclaimed(bool current, absl::Duration unclaimed_for, BootTime now);
+  [[nodiscard]] Effects OnRepeated(uint64_t id, const Result& result, BootTime now);
+  // A script reports what remains of the server's grace period.
+  [[nodiscard]] Effects OnGrace(absl::Duration remaining, const std::string& why, BootTime now);
+  [[nodiscard]] Effects OnTimer(Timer timer, BootTime now);
+
+  // ---- Requests
+  // Whether Refusal() applies to it.
+  static bool MayRefuse(const StoreRequest& request) {
+    return std::holds_alternative<AcquireOp>(request.op) ||
+           std::holds_alternative<RenewOp>(request.op);
+  }
+  // The response to an acquire or renewal that must not be sent now, because a replica that could
+  // be promoted may not know this daemon, or another daemon its max lease; otherwise nullopt.
+  std::optional<Result> Refusal(const StoreRequest& request, BootTime now) const;
+  bool AdmitsAcquires(BootTime now) const { return standing_.Counts(now); }
+  // The server has carried out a request that was sent at `sent`.
+  void NoteChange(const StoreRequest& request, BootTime sent, const Result& result);
 
   // What every writing script carries.
   const std::string& marker() const { return marker_; }
-  bool in_use() const { return in_use_; }
-
-  // The response to an acquire or renewal that must not be sent now, because a replica that could
-  // be promoted may not know this daemon, or another daemon its max lease; otherwise nullopt.
-  std::optional<Result> Refusal(const StoreRequest& request) const;
-  // Whether acquires may be sent.
-  bool Admits() const { return registration_.standing().Counts(clock_.Now()); }
-  // The server has carried out a request that was sent at `sent`.
-  void NoteChange(const StoreRequest& request, BootTime sent, const Result& result);
-  // A script reports what remains of the server's grace period.
-  void NoteGrace(absl::Duration remaining, const std::string& why);
-  // Ends the grace period on an operator's word.
-  void EndGrace();
-
-  // `current`: the engine had heard of the last OnDataLost().
-  void OnReclaimed(bool current, absl::Duration unclaimed_for);
-  void OnRepeated(uint64_t id, const Result& result);
-
-  // Writes a whole Script::kRegistry call.
-  void EncodeEntry(absl::string_view head, absl::string_view script, RespWriter* out) const;
-  Pipeline::Verdict OnEntryWritten(const redisReply& reply, BootTime sent);
+  // From Ready until the connection ends.
+  bool ready() const { return ready_; }
 
  private:
-  void OnOutcome(Opening::Outcome opened);
-  void Use(const Opening::Outcome& opened);
-  void NoteEntry(const Standing::Entry& entry, bool early, BootTime sent);
-  void OnStanding();
-  void ReportReclaimed();
-  void ReportGrace(const std::string& why);
-  void OnGraceTimer();
+  void UpdateEntry(const Standing::Entry& entry, bool early, BootTime sent, BootTime now);
+  void BecomeReady(const Opened& opened, bool lost_data, BootTime now);
+  void OnRegistrationTimer(BootTime now);
+  void ScheduleRegistration(BootTime now);
+  void OnAdmitted(BootTime now);
+  absl::Duration HeartbeatInterval() const;
+  void ReportReclaimed(BootTime now);
+  void UpdateGrace(absl::Duration remaining, const std::string& why, BootTime now);
+  void ReportGrace(const std::string& why, BootTime now);
+  Effects TakeEffects() { return std::exchange(effects_, {}); }
 
-  const Parts parts_;
   const absl::Duration max_lease_;
-  const Clock& clock_;
-  Host& host_;
-  Registration registration_;
-  Opening opening_;
-  RecentChanges recent_changes_;
-  ReclaimProgress reclaim_;
-  UvTimer grace_timer_;
-  UvTimer replicas_timer_;
+  const std::string instance_;
+  bool no_grace_;
+  Effects effects_;  // of the current event
 
-  bool in_use_ = false;
-  std::optional<Opening::Outcome> awaiting_replicas_;
-  std::string marker_;
+  // The server.
+  bool ready_ = false;
+  std::optional<Opened> awaiting_replicas_;  // opened, and not ready yet
+  std::string opened_marker_;
+  std::string marker_;  // the same, from Ready on
   std::string repl_id_;
   bool has_replicas_ = false;
   absl::Duration greatest_max_lease_;
+
+  // The registry entry.
+  Standing standing_;
+  BootTime written_at_;
+  BootTime next_write_ = BootTime::Infinite();  // besides the heartbeats
+  bool heartbeat_runs_ = false;
+  bool admitted_ = false;  // OnAdmitted() has run since grants were last refused
+  int64_t reset_ = 0;      // the last that this daemon has decided on under this marker; 0: none
+  std::optional<absl::Duration> signs_off_for_;  // how long its locks may outlast it
+
+  // What has to be reclaimed.
+  BootTime held_until_;  // by any grant or renewal
+  RecentChanges recent_changes_;
+  ReclaimProgress reclaim_;
+  std::string reclaimed_marker_;  // under it everything is restored,
+  BootTime unrestored_until_;     // except for leases that end by then
+
+  // The grace period.
   BootTime server_grace_until_;
-  BootTime reported_grace_until_;         // BootTime(): none
-  BootTime held_until_;                   // by any grant or renewal
-  std::optional<absl::Duration> leaves_;  // set when signing off
+  BootTime reported_grace_until_;  // BootTime(): none
 };
 
 }  // namespace holdfast::redis

@@ -46,20 +46,21 @@ Node::Node(const RedisStoreOptions& options, const Connection::Options& server, 
       handshake_(&connection_, &scripts_, ScriptSet::Scope::kAll, log_),
       server_clock_(*options.clock, log_),
       pipeline_(&connection_, &scripts_, layout_, *options.clock, this),
-      responder_(options.acked_replicas, &connection_, *options.clock, log_, this),
+      responder_(options.acked_replicas, &connection_, *options.clock, log_,
+                 std::bind_front(&Node::OnInternalResult, this),
+                 // From then on an operator may force-release one of this daemon's locks.
+                 /*on_first_grant=*/[this] { subscriber_.SubscribeForced(); }),
       batcher_(&connection_, pipeline_, layout_,
                [this](std::unique_ptr<Command> command) { host_.Send(std::move(command)); }),
       heartbeat_([this] { WriteSoon(); }, &batcher_, loop, *options.clock),
       encoder_(scripts_, server_clock_, heartbeat_.daemon()),
-      reader_(&connection_, &batcher_, &encoder_, &responder_, &server_clock_, this),
       inspector_(&connection_, layout_, &batcher_, &responder_),
       publisher_(&connection_, layout_, scripts_, &batcher_, &responder_, *options.clock),
       feed_(
           &connection_, layout_, &batcher_, &inspector_, &responder_, loop, *options.clock,
           [this](const HeardNews& heard) { host_.OnHeard(heard); },
           [this](const KeyName& name) { return host_.Serves(name); }),
-      notifications_(&feed_, &responder_),
-      subscriber_(server, loop, *options.clock, layout_, log_, &notifications_),
+      subscriber_(server, loop, *options.clock, layout_, log_, &feed_, &responder_),
       write_timer_(loop, [this] { Write(); }) {
   responder_.set_unreachable_reason(absl::StrCat("no connection to ", description_));
 }
@@ -262,74 +263,6 @@ void Node::EncodeWith(const std::string& marker, const KeyLayout& layout, const 
     responder_.acknowledgements().NoteWrite();
   }
   encoder_.Encode(command, marker, layout, head, script, out);
-}
-
-// ---- Responses
-
-Pipeline::Verdict Node::OnAnswer(std::unique_ptr<Command> command, const redisReply& reply) {
-  const ToldTogether together(responder_.listener());
-  return host_.OnReply(std::move(command), reply);
-}
-
-Pipeline::Verdict Node::Read(std::unique_ptr<Command> command, const redisReply& reply) {
-  if (IsError(&reply)) {
-    reader_.OnError(*command, reply);
-    return {};
-  }
-  switch (command->script) {
-    case Script::kApply:
-    case Script::kGeneral:
-    case Script::kGive:
-    case Script::kAcquireOne:
-    case Script::kReleaseOne:
-    case Script::kHandoff:
-      return reader_.OnApplied(std::move(command), reply);
-    case Script::kRenew:
-      return reader_.OnRenewed(std::move(command), reply);
-    case Script::kForce:
-      return reader_.OnForced(std::move(command), reply);
-    case Script::kInspect:
-      inspector_.OnReply(std::move(command), reply);
-      break;
-    case Script::kBeat:  // not repeated: the next one comes soon
-      return {nullptr, reader_.MetNewIncarnation(DecodeOutcome(reply, 1))};
-    case Script::kWatch:
-      if (const Outcome outcome = DecodeOutcome(reply, 1); reader_.MetNewIncarnation(outcome)) {
-        return {std::move(command), true};
-      } else if (outcome.kind == Outcome::Kind::kDone) {
-        feed_.OnAnnounced(*command, SaysYes(*outcome.rows[0]));
-      } else if (!command->requests.empty()) {
-        responder_.Answer(command->requests[0].id, Unexpected(reply));
-      }
-      break;
-    case Script::kPublish:   // not sent through the pipeline
-    case Script::kRegistry:  // the host's
-      break;
-  }
-  return {};
-}
-
-void Node::OnLost(std::unique_ptr<Command> command, bool maybe_applied) {
-  const bool writes = command->script != Script::kInspect;
-  for (const StoreRequest& request : command->requests) {
-    responder_.AnswerUnreachable(request.id, maybe_applied && writes);
-  }
-}
-
-bool Node::OnInternalResult(uint64_t id, const Result& result) {
-  if (id == kFeedRequestId) {
-    feed_.OnRead(result);
-  } else if (id == kFeedListingId) {
-    feed_.OnListed(result);
-  } else {
-    return host_.OnRepeated(id, result);
-  }
-  return true;
-}
-
-void Node::NoteMissedEvents() {
-  publisher_.NoteUnpublished();
-  publisher_.ReportGaps();
 }
 
 }  // namespace holdfast::redis

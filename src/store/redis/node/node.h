@@ -15,10 +15,10 @@
 
 #include "src/store/redis/failover/handshake.h"
 #include "src/store/redis/node/options.h"
+#include "src/store/redis/requests/call_encoder.h"
 #include "src/store/redis/requests/queue_heartbeat.h"
-#include "src/store/redis/requests/reply_reader.h"
 #include "src/store/redis/watch/event_publisher.h"
-#include "src/store/redis/watch/notifications.h"
+#include "src/store/redis/watch/subscriber.h"
 
 namespace holdfast::redis {
 
@@ -26,10 +26,7 @@ namespace holdfast::redis {
 Connection::Options ConnectionOptions(const RedisStoreOptions& options, const RedisUrl& url);
 LogFunction LogOf(const RedisStoreOptions& options, const RedisUrl& url);
 
-class Node final : private Connection::Owner,
-                   private Pipeline::Host,
-                   private Responder::Owner,
-                   private ReplyReader::Host {
+class Node final : private Connection::Owner, private Pipeline::Host {
  public:
   class Host {
    public:
@@ -49,8 +46,9 @@ class Node final : private Connection::Owner,
     virtual Pipeline::Verdict OnReply(std::unique_ptr<Command> command,
                                       const redisReply& reply) = 0;
 
-    // As in ReplyReader::Host.
+    // A script reports what remains of a grace period.
     virtual void NoteGrace(absl::Duration remaining, const std::string& why) = 0;
+    // The server has carried out a request that was sent at `sent`.
     virtual void NoteChange(const StoreRequest& request, BootTime sent, const Result& result) = 0;
     virtual void OnReclaimed(const ReclaimedOp& /*op*/) {}
     // The result of a repeat (kFirstRepeatId). Returns false to pass it to the listener.
@@ -118,21 +116,16 @@ class Node final : private Connection::Owner,
   void AskWho() override;
   void GiveUp(const std::string& why) override { connection_.Break(why); }
 
-  bool OnInternalResult(uint64_t id, const Result& result) override;
-  // From then on an operator may force-release one of this daemon's locks.
-  void OnFirstGrant() override { subscriber_.SubscribeForced(); }
-
-  void NoteGrace(absl::Duration remaining, const std::string& why) override {
-    host_.NoteGrace(remaining, why);
-  }
-  void NoteChange(const StoreRequest& request, BootTime sent, const Result& result) override {
-    host_.NoteChange(request, sent, result);
-  }
-  void NoteAudience(bool watched) override { publisher_.NoteAudience(watched); }
-  void NoteKey(const KeyName& name, bool maybe_watched) override {
-    publisher_.NoteKey(name, maybe_watched);
-  }
-  void NoteMissedEvents() override;
+  // Responses become results in node_replies.cc.
+  void OnError(const Command& command, const redisReply& reply);
+  Pipeline::Verdict OnApplied(std::unique_ptr<Command> command, const redisReply& reply);
+  Pipeline::Verdict OnRenewed(std::unique_ptr<Command> command, const redisReply& reply);
+  Pipeline::Verdict OnForced(std::unique_ptr<Command> command, const redisReply& reply);
+  // Whether a script found the data of another incarnation. If so, its grace period is reported.
+  bool MetNewIncarnation(const Outcome& outcome);
+  Pipeline::Verdict RetryAfterNewIncarnation(std::unique_ptr<Command> command,
+                                             absl::Duration grace);
+  bool OnInternalResult(uint64_t id, const Result& result);
 
   Host& host_;
   const absl::Duration max_lease_;
@@ -149,11 +142,9 @@ class Node final : private Connection::Owner,
   Batcher batcher_;
   QueueHeartbeat heartbeat_;
   CallEncoder encoder_;
-  ReplyReader reader_;
   Inspector inspector_;
   EventPublisher publisher_;
   WatchFeed feed_;
-  Notifications notifications_;
   Subscriber subscriber_;
   UvTimer write_timer_;
 

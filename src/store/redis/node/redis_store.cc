@@ -19,9 +19,10 @@ RedisStore::RedisStore(const RedisStoreOptions& options, const RedisUrl& url, uv
     : clock_(*options.clock),
       sentinels_(MakeSentinels(options, url, loop)),
       node_(options, PrimaryOptions(options, url), loop, this),
-      recovery_({&node_.connection(), &node_.handshake(), &node_.layout(), &node_.scripts(),
-                 &node_.server_clock(), &last_repeat_id_, &clock_, node_.log()},
-                options.max_lease, options.no_grace, options.random(), loop, this),
+      recovery_(options.max_lease, options.no_grace, options.random(), &last_repeat_id_),
+      driver_({recovery_, node_.connection(), node_.handshake(), node_.layout(), node_.scripts(),
+               node_.server_clock(), clock_, node_.log()},
+              loop, [this](Recovery::Effect& effect) { Apply(effect); }),
       directory_(node_.layout(), [this] { return node_.up() ? &node_.connection() : nullptr; }) {}
 
 std::unique_ptr<Sentinels> RedisStore::MakeSentinels(const RedisStoreOptions& options,
@@ -54,7 +55,7 @@ absl::Status RedisStore::Start(StoreListener* listener) {
 }
 
 void RedisStore::Stop() {
-  recovery_.SignOff();
+  driver_.Stop();
   node_.connection().Flush();
   node_.Stop();
   if (sentinels_ != nullptr) sentinels_->Stop();
@@ -62,25 +63,15 @@ void RedisStore::Stop() {
 
 void RedisStore::Open(const std::function<void()>& done) {
   if (node_.handshake().server().in_cluster) return node_.connection().Break(WhyNotAlone());
-  recovery_.Open({.token = node_.encoder().greatest_token(),
-                  .epoch = sentinels_ != nullptr ? sentinels_->epoch() : std::nullopt,
-                  .replica_may_lag = node_.responder().acknowledgements().replica_may_lag()},
-                 done);
-}
-
-void RedisStore::OnOpened(const Opening::Outcome& opened, bool changed) {
-  if (changed) {
-    node_.log()(LogLevel::kInfo, absl::StrCat("incarnation ", opened.marker, ": ", opened.why,
-                                              "; grace for ", DurationText(opened.grace)));
-  }
-  if (sentinels_ != nullptr) sentinels_->OnPrimaryUp();
-  node_.SetUp();
-  if (changed) node_.feed().Announce();
+  driver_.Open({.token = node_.encoder().greatest_token(),
+                .epoch = sentinels_ != nullptr ? sentinels_->epoch() : std::nullopt,
+                .replica_may_lag = node_.responder().acknowledgements().replica_may_lag()},
+               [done](const redisReply&) { done(); });
 }
 
 void RedisStore::OnDown(bool /*was_up*/) {
   if (sentinels_ != nullptr) sentinels_->OnPrimaryDown();
-  recovery_.OnDisconnected();
+  driver_.Apply(recovery_.OnDisconnected());
 }
 
 void RedisStore::Encode(const Command& command, absl::string_view head, absl::string_view script,
@@ -89,36 +80,50 @@ void RedisStore::Encode(const Command& command, absl::string_view head, absl::st
     return node_.EncodeWith(recovery_.marker(), node_.layout(), command, head, script, out);
   }
   node_.responder().acknowledgements().NoteWrite();
-  recovery_.EncodeEntry(head, script, out);
+  driver_.EncodeEntry(head, script, out);
 }
 
 Pipeline::Verdict RedisStore::OnReply(std::unique_ptr<Command> command, const redisReply& reply) {
   if (command->script == Script::kRegistry && !IsError(&reply)) {
-    return recovery_.OnEntryWritten(reply, command->sent);
+    return driver_.OnEntryWritten(reply, command->sent);
   }
   return node_.Read(std::move(command), reply);
 }
 
 bool RedisStore::OnRepeated(uint64_t id, const Result& result) {
-  recovery_.OnRepeated(id, result);
+  driver_.Apply(recovery_.OnRepeated(id, result, clock_.Now()));
   return true;
 }
 
-void RedisStore::WriteEntry() {
-  node_.batcher().Send(std::make_unique<Command>(Script::kRegistry));
-  node_.WriteSoon();
+void RedisStore::Apply(Recovery::Effect& effect) {
+  if (std::holds_alternative<Recovery::WriteEntry>(effect)) {
+    node_.batcher().Send(std::make_unique<Command>(Script::kRegistry));
+    node_.WriteSoon();
+  } else if (auto* expect = std::get_if<Recovery::ExpectReplicationId>(&effect)) {
+    node_.responder().acknowledgements().ExpectSame(std::move(expect->id));
+  } else if (const auto* ready = std::get_if<Recovery::Ready>(&effect)) {
+    OnReady(*ready);
+  } else if (const auto* lost = std::get_if<Recovery::DataLost>(&effect)) {
+    ++losses_;
+    node_.RefuseUnconfirmed("the server's data was lost");
+    node_.feed().OnDataLost();
+    node_.responder().Emit({StoreEvent::Kind::kForgot, {}, {}, lost->why});
+  } else if (auto* repeat = std::get_if<Recovery::Repeat>(&effect)) {
+    node_.SendNow(std::move(repeat->requests));
+  } else if (const auto* grace = std::get_if<Recovery::GraceChanged>(&effect)) {
+    if (grace->remaining <= absl::ZeroDuration()) node_.feed().OnGraceOver();
+    node_.responder().Emit({StoreEvent::Kind::kGrace, {}, grace->remaining, grace->why});
+  }
 }
 
-void RedisStore::OnDataLost(const std::string& why) {
-  ++losses_;
-  node_.RefuseUnconfirmed("the server's data was lost");
-  node_.feed().OnDataLost();
-  node_.responder().Emit({StoreEvent::Kind::kForgot, {}, {}, why});
-}
-
-void RedisStore::OnGraceChanged(absl::Duration remaining, const std::string& why) {
-  if (remaining <= absl::ZeroDuration()) node_.feed().OnGraceOver();
-  node_.responder().Emit({StoreEvent::Kind::kGrace, {}, remaining, why});
+void RedisStore::OnReady(const Recovery::Ready& ready) {
+  if (ready.changed) {
+    node_.log()(LogLevel::kInfo, absl::StrCat("incarnation ", recovery_.marker(), ": ", ready.why,
+                                              "; grace for ", DurationText(ready.grace)));
+  }
+  if (sentinels_ != nullptr) sentinels_->OnPrimaryUp();
+  node_.SetUp();
+  if (ready.changed) node_.feed().Announce();
 }
 
 }  // namespace holdfast::redis

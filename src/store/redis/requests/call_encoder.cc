@@ -54,7 +54,7 @@ void CallEncoder::Encode(const Command& command, const std::string& marker, cons
     }
     case Script::kPublish:
     case Script::kRegistry:
-      std::abort();  // EventPublisher and Recovery encode them
+      std::abort();  // EventPublisher and RecoveryDriver encode them
   }
 }
 

@@ -12,10 +12,12 @@ constexpr absl::Duration kRefusalLogInterval = absl::Seconds(10);
 }  // namespace
 
 Responder::Responder(size_t acked_replicas, Connection* connection, const Clock& clock,
-                     LogFunction log, Owner* owner)
+                     LogFunction log, OnInternalResult on_internal_result,
+                     std::function<void()> on_first_grant)
     : clock_(clock),
       log_(std::move(log)),
-      owner_(*owner),
+      on_internal_result_(std::move(on_internal_result)),
+      on_first_grant_(std::move(on_first_grant)),
       acknowledgements_(acked_replicas, connection, clock, log_,
                         [this](uint64_t id, Result result) { Deliver(id, std::move(result)); }) {}
 
@@ -26,10 +28,10 @@ void Responder::Answer(uint64_t id, Result&& result) {
     log_(LogLevel::kError, failure->message);
   }
   const bool internal = id == kFeedRequestId || id == kFeedListingId || id >= kFirstRepeatId;
-  if (internal && owner_.OnInternalResult(id, result)) return;
+  if (internal && on_internal_result_(id, result)) return;
   if (!has_granted_ && std::holds_alternative<Granted>(result)) {
     has_granted_ = true;
-    owner_.OnFirstGrant();
+    on_first_grant_();
   }
   if (!acknowledgements_.Hold(id, result)) Deliver(id, std::move(result));
 }

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <utility>
 
@@ -22,17 +23,12 @@ inline constexpr uint64_t kFeedListingId = UINT64_MAX;
 
 class Responder {
  public:
-  class Owner {
-   public:
-    virtual ~Owner() = default;
-    // The result of a request that the store made itself: the feed's, or kFirstRepeatId and
-    // above. Returns false to pass it to the listener all the same.
-    virtual bool OnInternalResult(uint64_t id, const Result& result) = 0;
-    virtual void OnFirstGrant() = 0;
-  };
+  // Takes the result of a request that the store made itself: the feed's, or kFirstRepeatId and
+  // above. Returns false to pass it to the listener all the same.
+  using OnInternalResult = std::function<bool(uint64_t id, const Result& result)>;
 
   Responder(size_t acked_replicas, Connection* connection, const Clock& clock, LogFunction log,
-            Owner* owner);
+            OnInternalResult on_internal_result, std::function<void()> on_first_grant);
 
   // Null: nothing is passed on.
   void set_listener(StoreListener* listener) { listener_ = listener; }
@@ -53,7 +49,8 @@ class Responder {
 
   const Clock& clock_;
   const LogFunction log_;
-  Owner& owner_;
+  const OnInternalResult on_internal_result_;
+  const std::function<void()> on_first_grant_;
   Acknowledgements acknowledgements_;
   StoreListener* listener_ = nullptr;
   std::string unreachable_reason_;

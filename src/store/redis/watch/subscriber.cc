@@ -35,25 +35,35 @@ bool IsDenial(absl::string_view error) {
 }  // namespace
 
 Subscriber::Subscriber(Connection::Options options, uv_loop_t* loop, const Clock& clock,
-                       const KeyLayout& layout, LogFunction log, Listener* listener)
+                       const KeyLayout& layout, LogFunction log, WatchFeed* feed,
+                       Responder* responder)
     : options_(std::move(options)),
       loop_(loop),
       clock_(clock),
       layout_(layout),
       log_(std::move(log)),
-      listener_(listener),
+      feed_(*feed),
+      responder_(*responder),
       ping_timer_(loop, [this] { Ping(); }),
       poll_timer_(loop, [this] { Poll(); }),
       linger_timer_(loop, [this] { DropLingering(); }) {}
 
 Subscriber::~Subscriber() { Stop(); }
 
+void Subscriber::Confirm(uint64_t request_id, bool continued) {
+  if (!feed_.OnSubscribed(request_id)) responder_.Answer(request_id, Subscribed{continued});
+}
+
+void Subscriber::Wake(const KeyName& name, absl::string_view daemon) {
+  responder_.Emit({StoreEvent::Kind::kWake, name, {}, "", std::string(daemon)});
+}
+
 void Subscriber::Subscribe(uint64_t request_id, const KeyName& name, absl::string_view daemon) {
   const std::string channel_name = layout_.Channel(name);
   const auto lingered = lingering_.extract(channel_name);
   const auto known = channels_.find(channel_name);
   if (!lingered.empty() && known != channels_.end() && IsLive(known->second)) {
-    return listener_->OnSubscribed(request_id, !lingered.mapped().missed_wake);
+    return Confirm(request_id, !lingered.mapped().missed_wake);
   }
   std::string handoff_channel;
   if (!daemon.empty()) {
@@ -110,7 +120,7 @@ bool Subscriber::IsLive(const Channel& channel) const {
 }
 
 void Subscriber::Request(const std::string& channel_name, Channel* channel, uint64_t request_id) {
-  if (IsLive(*channel)) return listener_->OnSubscribed(request_id, false);
+  if (IsLive(*channel)) return Confirm(request_id, false);
   channel->requests.push_back(request_id);
   Want(channel_name, channel);
   if (denied_until_.has_value()) AnswerWithoutServer(channel);
@@ -247,24 +257,25 @@ void Subscriber::OnWatchMessage(const std::string& channel_name, absl::string_vi
   const size_t previous_bytes = std::exchange(last_watch_channel_bytes_, channel_name.size());
   if (channel_name.size() > previous_bytes && message == last_watch_message_) return;
   last_watch_message_ = std::string(message);
-  listener_->OnNews(message);
+  feed_.OnMessage(message);
 }
 
 void Subscriber::OnMessage(const Channel& channel, absl::string_view message) {
   if (channel.kind == Channel::Kind::kNews) {
     // Before the confirmation it is what an earlier subscription was still sent.
-    if (channel.unconfirmed == 0) listener_->OnNews(message);
+    if (channel.unconfirmed == 0) feed_.OnMessage(message);
   } else if (channel.kind == Channel::Kind::kForced) {
     const std::pair<absl::string_view, absl::string_view> parts =
         absl::StrSplit(message, absl::MaxSplits('\x1f', 1));
     const std::optional<KeyName> name = layout_.NameOf(parts.second);
-    if (name.has_value()) listener_->OnForced(*name, parts.first);
+    if (!name.has_value()) return;
+    responder_.Emit({StoreEvent::Kind::kForced, *name, {}, "", {}, std::string(parts.first)});
   } else if (const auto it = lingering_.find(layout_.Channel(channel.name));
              it != lingering_.end()) {
     it->second.missed_wake = true;
   } else {
     const KeyName name = channel.name;  // the channel may be gone before this returns
-    listener_->OnWake(name, message);
+    Wake(name, message);
   }
 }
 
@@ -287,7 +298,7 @@ void Subscriber::OnRefused() {
   const std::string handoff_channel = std::move(it->second.handoff_channel);
   channels_.erase(it);
   if (!handoff_channel.empty()) Drop(handoff_channel);
-  for (uint64_t id : requests) listener_->OnSubscriptionLost(id);
+  for (uint64_t id : requests) responder_.AnswerUnreachable(id, false);
 }
 
 void Subscriber::OnConfirmed(const std::string& channel_name) {
@@ -307,11 +318,11 @@ void Subscriber::OnConfirmed(const std::string& channel_name) {
     SendUnsubscribe(channel_name, channel);
     channels_.erase(it);
   }
-  for (uint64_t id : requests) listener_->OnSubscribed(id, false);
+  for (uint64_t id : requests) Confirm(id, false);
   if (wake && kind == Channel::Kind::kNews) {
-    listener_->OnNewsGap();
+    feed_.OnGap();
   } else if (wake && kind == Channel::Kind::kKey) {
-    listener_->OnWake(name, "");
+    Wake(name, "");
   }
 }
 
@@ -327,9 +338,10 @@ void Subscriber::AnswerWithoutServer(Channel* channel) {
   channel->confirmed_before = true;
   for (const uint64_t id : std::exchange(channel->requests, {})) {
     if (channel->kind == Channel::Kind::kWatch) {
-      listener_->OnWatchRefused(id, kChannelsDenied);
+      feed_.OnRefused(id);
+      responder_.Answer(id, StoreFailure{StoreFailureKind::kRefused, false, kChannelsDenied});
     } else {
-      listener_->OnSubscribed(id, false);
+      Confirm(id, false);
     }
   }
 }
@@ -374,7 +386,7 @@ void Subscriber::Clear() {
   absl::flat_hash_map<std::string, Channel> gone = std::move(channels_);
   channels_.clear();
   for (const auto& [channel_name, channel] : gone) {
-    for (uint64_t id : channel.requests) listener_->OnSubscriptionLost(id);
+    for (uint64_t id : channel.requests) responder_.AnswerUnreachable(id, false);
   }
 }
 

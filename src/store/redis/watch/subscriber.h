@@ -18,41 +18,26 @@
 #include "src/store/redis/net/connection.h"
 #include "src/store/redis/net/log.h"
 #include "src/store/redis/protocol/key_layout.h"
+#include "src/store/redis/watch/watch_feed.h"
 
 namespace holdfast::redis {
 
 class Subscriber final : private Connection::Owner, private ReplyHandler {
  public:
-  class Listener {
-   public:
-    virtual ~Listener() = default;
-    // `continued`: see Subscribed.
-    virtual void OnSubscribed(uint64_t request_id, bool continued) = 0;
-    virtual void OnSubscriptionLost(uint64_t request_id) = 0;
-    // In place of OnSubscribed() after SubscribeNews().
-    virtual void OnWatchRefused(uint64_t request_id, const std::string& why) = 0;
-    // `daemon`: whom alone it is for; empty: everybody.
-    virtual void OnWake(const KeyName& name, absl::string_view daemon) = 0;
-    // An operator ended holds of the key, or fixed their end: `hold_id`, or all where it is empty.
-    virtual void OnForced(const KeyName& name, absl::string_view hold_id) = 0;
-    virtual void OnNews(absl::string_view message) = 0;
-    // Messages may have been missed while the connection was gone.
-    virtual void OnNewsGap() = 0;
-  };
-
+  // Watch events go to `feed`, and all else to `responder`. Both outlive it.
   Subscriber(Connection::Options options, uv_loop_t* loop, const Clock& clock,
-             const KeyLayout& layout, LogFunction log, Listener* listener);
+             const KeyLayout& layout, LogFunction log, WatchFeed* feed, Responder* responder);
   ~Subscriber() override;
 
   // The scripts wake waiters by sharded publish/subscribe. Before the first subscription.
   void set_sharded(bool sharded) { sharded_ = sharded; }
 
-  // OnSubscribed(request_id) follows when the server has confirmed it, maybe at once.
+  // The request is answered when the server has confirmed it, maybe at once.
   // `daemon` names this daemon in wait queues. Handoffs to it then wake no other daemon.
   void Subscribe(uint64_t request_id, const KeyName& name, absl::string_view daemon);
   // The subscription lingers for a moment, because a contended key is soon waited for again.
   void Unsubscribe(const KeyName& name);
-  // Until Clear(): OnForced() follows where somebody does so.
+  // Emits kForced for each force-release, until Clear().
   void SubscribeForced();
   // The same as Subscribe() for the channels of a watch (watch_channels.h).
   void SubscribeNews(uint64_t request_id, const WatchOp& watch);
@@ -81,6 +66,10 @@ class Subscriber final : private Connection::Owner, private ReplyHandler {
   };
 
   void Request(const std::string& channel_name, Channel* channel, uint64_t request_id);
+  // `continued`: see Subscribed.
+  void Confirm(uint64_t request_id, bool continued);
+  // `daemon`: the only one that it is meant for; empty: all.
+  void Wake(const KeyName& name, absl::string_view daemon);
   void Want(const std::string& channel_name, Channel* channel);
   void Drop(const std::string& channel_name);
   bool IsLive(const Channel& channel) const;
@@ -107,7 +96,8 @@ class Subscriber final : private Connection::Owner, private ReplyHandler {
   const Clock& clock_;
   const KeyLayout& layout_;
   const LogFunction log_;
-  Listener* const listener_;
+  WatchFeed& feed_;
+  Responder& responder_;
   std::unique_ptr<Connection> connection_;  // null: nobody has subscribed
   BeatTimer ping_timer_;
   uint64_t ping_turns_ = 0;

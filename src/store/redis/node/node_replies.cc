@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/requests/reply_reader.h"
-
+//
+// The part of Node that turns the responses to script calls into results.
 #include <algorithm>
 #include <utility>
 #include <vector>
 
 #include "src/base/limits.h"
 #include "src/store/redis/failover/recovery.h"
+#include "src/store/redis/node/node.h"
 
 namespace holdfast::redis {
 namespace {
@@ -24,25 +25,89 @@ bool IsOutOfMemory(const Result& result) {
 
 }  // namespace
 
-bool ReplyReader::MetNewIncarnation(const Outcome& outcome) {
+Pipeline::Verdict Node::OnAnswer(std::unique_ptr<Command> command, const redisReply& reply) {
+  const ToldTogether together(responder_.listener());
+  return host_.OnReply(std::move(command), reply);
+}
+
+Pipeline::Verdict Node::Read(std::unique_ptr<Command> command, const redisReply& reply) {
+  if (IsError(&reply)) {
+    OnError(*command, reply);
+    return {};
+  }
+  switch (command->script) {
+    case Script::kApply:
+    case Script::kGeneral:
+    case Script::kGive:
+    case Script::kAcquireOne:
+    case Script::kReleaseOne:
+    case Script::kHandoff:
+      return OnApplied(std::move(command), reply);
+    case Script::kRenew:
+      return OnRenewed(std::move(command), reply);
+    case Script::kForce:
+      return OnForced(std::move(command), reply);
+    case Script::kInspect:
+      inspector_.OnReply(std::move(command), reply);
+      break;
+    case Script::kBeat:  // not repeated: the next one comes soon
+      return {nullptr, MetNewIncarnation(DecodeOutcome(reply, 1))};
+    case Script::kWatch:
+      if (const Outcome outcome = DecodeOutcome(reply, 1); MetNewIncarnation(outcome)) {
+        return {std::move(command), true};
+      } else if (outcome.kind == Outcome::Kind::kDone) {
+        feed_.OnAnnounced(*command, SaysYes(*outcome.rows[0]));
+      } else if (!command->requests.empty()) {
+        responder_.Answer(command->requests[0].id, Unexpected(reply));
+      }
+      break;
+    case Script::kPublish:   // not sent through the pipeline
+    case Script::kRegistry:  // the host's
+      break;
+  }
+  return {};
+}
+
+void Node::OnLost(std::unique_ptr<Command> command, bool maybe_applied) {
+  const bool writes = command->script != Script::kInspect;
+  for (const StoreRequest& request : command->requests) {
+    responder_.AnswerUnreachable(request.id, maybe_applied && writes);
+  }
+}
+
+bool Node::OnInternalResult(uint64_t id, const Result& result) {
+  if (id == kFeedRequestId) {
+    feed_.OnRead(result);
+  } else if (id == kFeedListingId) {
+    feed_.OnListed(result);
+  } else {
+    return host_.OnRepeated(id, result);
+  }
+  return true;
+}
+
+bool Node::MetNewIncarnation(const Outcome& outcome) {
   if (outcome.kind != Outcome::Kind::kNewIncarnation) return false;
   host_.NoteGrace(outcome.grace, kDataIsAnother);
   return true;
 }
 
-void ReplyReader::OnError(const Command& command, const redisReply& reply) {
+void Node::OnError(const Command& command, const redisReply& reply) {
   const std::string message(TextOf(&reply));
   // A request's own error is a row of the response. An error of a known kind precedes all of them.
   const bool unknown = KindOfError(message) == ErrorKind::kOther && !SaysSoBeforeAll(message);
   const StoreFailure failure = Refusal(message, unknown && command.script != Script::kInspect);
   for (const StoreRequest& request : command.requests) responder_.Answer(request.id, failure);
-  if (failure.maybe_applied) host_.NoteMissedEvents();
+  if (failure.maybe_applied) {  // the script failed half-way, so watchers may have missed events
+    publisher_.NoteUnpublished();
+    publisher_.ReportGaps();
+  }
   if (failure.kind == StoreFailureKind::kUnreachable) connection_.Break(failure.message);
 }
 
 // Nothing is granted in a grace period, so acquires have their result. The rest is sent again.
-Pipeline::Verdict ReplyReader::RetryAfterNewIncarnation(std::unique_ptr<Command> command,
-                                                        absl::Duration grace) {
+Pipeline::Verdict Node::RetryAfterNewIncarnation(std::unique_ptr<Command> command,
+                                                 absl::Duration grace) {
   std::erase_if(command->requests, [&](const StoreRequest& request) {
     const auto* acquire = std::get_if<AcquireOp>(&request.op);
     const bool refused =
@@ -54,8 +119,7 @@ Pipeline::Verdict ReplyReader::RetryAfterNewIncarnation(std::unique_ptr<Command>
   return {std::move(command), true};
 }
 
-Pipeline::Verdict ReplyReader::OnApplied(std::unique_ptr<Command> command,
-                                         const redisReply& reply) {
+Pipeline::Verdict Node::OnApplied(std::unique_ptr<Command> command, const redisReply& reply) {
   std::vector<StoreRequest>& requests = command->requests;
   const Outcome outcome = DecodeOutcome(reply, requests.size());
   server_clock_.Observe(outcome.now_ms, command->sent);
@@ -66,7 +130,7 @@ Pipeline::Verdict ReplyReader::OnApplied(std::unique_ptr<Command> command,
   if (MetNewIncarnation(outcome)) {
     return RetryAfterNewIncarnation(std::move(command), outcome.grace);
   }
-  host_.NoteAudience(outcome.watched);
+  publisher_.NoteAudience(outcome.watched);
   batcher_.set_watched(outcome.keys_watched);
   std::unique_ptr<Command> when_full;
   std::string wrong_server;
@@ -85,7 +149,7 @@ Pipeline::Verdict ReplyReader::OnApplied(std::unique_ptr<Command> command,
     if (const StoreFailure* failure = WrongServer(result)) wrong_server = failure->message;
     if (acquire != nullptr) batcher_.Learn(acquire->hold.name, result);
     if (acquire != nullptr && outcome.watched)
-      host_.NoteKey(acquire->hold.name, outcome.keys_watched);
+      publisher_.NoteKey(acquire->hold.name, outcome.keys_watched);
     const auto* release = std::get_if<ReleaseOp>(&requests[i].op);
     if (release != nullptr && release->hold.session.empty()) {
       encoder_.sessionless_records().Forget(release->hold.hold_id);
@@ -105,15 +169,14 @@ Pipeline::Verdict ReplyReader::OnApplied(std::unique_ptr<Command> command,
   return {};
 }
 
-Pipeline::Verdict ReplyReader::OnRenewed(std::unique_ptr<Command> command,
-                                         const redisReply& reply) {
+Pipeline::Verdict Node::OnRenewed(std::unique_ptr<Command> command, const redisReply& reply) {
   const size_t ops = command->requests.size();
   const RenewOutcome outcome = DecodeRenewOutcome(reply, ops);
   const int64_t now_ms = outcome.call.now_ms;
   server_clock_.Observe(now_ms, command->sent);
   if (MetNewIncarnation(outcome.call)) return {std::move(command), true};
   const bool done = outcome.call.kind == Outcome::Kind::kDone;
-  if (done) host_.NoteAudience(outcome.call.watched);
+  if (done) publisher_.NoteAudience(outcome.call.watched);
   std::string wrong_server;
   for (size_t i = 0; i < ops; ++i) {
     const auto& op = std::get<RenewOp>(command->requests[i].op);
@@ -142,7 +205,7 @@ Pipeline::Verdict ReplyReader::OnRenewed(std::unique_ptr<Command> command,
 }
 
 // A key with many holds takes several calls.
-Pipeline::Verdict ReplyReader::OnForced(std::unique_ptr<Command> command, const redisReply& reply) {
+Pipeline::Verdict Node::OnForced(std::unique_ptr<Command> command, const redisReply& reply) {
   if (MetNewIncarnation(DecodeOutcome(reply, 1))) return {std::move(command), true};
   const uint64_t id = command->requests[0].id;
   Result result = DecodeForce(reply, &command->after);

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Does the I/O of a Recovery on one connection: it runs the timers, writes the calls of open.lua
+// and registry.lua, and turns their responses into events. It decides nothing.
+//
+// Everything happens on the loop's thread.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <utility>
+
+#include "src/store/beat_timer.h"
+#include "src/store/redis/failover/effect_queue.h"
+#include "src/store/redis/failover/handshake.h"
+#include "src/store/redis/failover/recovery.h"
+#include "src/store/redis/failover/server_clock.h"
+#include "src/store/redis/scripting/pipeline.h"
+
+namespace holdfast::redis {
+
+class RecoveryDriver {
+ public:
+  // All of these outlive the driver.
+  struct Parts {
+    Recovery& recovery;
+    Connection& connection;
+    Handshake& handshake;
+    const KeyLayout& layout;
+    const ScriptSet& scripts;
+    ServerClock& server_clock;
+    const Clock& clock;
+    LogFunction log;
+  };
+
+  // `apply` gets the effects that depend on the topology: all but SetTimer, ReadReplicas and Warn.
+  RecoveryDriver(Parts parts, uv_loop_t* loop, std::function<void(Recovery::Effect&)> apply);
+
+  // Takes the result of any event of the machine.
+  void Apply(Recovery::Effects effects) { effects_.Apply(std::move(effects)); }
+
+  // Facts for open.lua that other parts of the store collect.
+  struct Observed {
+    int64_t token = 0;  // the greatest that was granted; no later one will be smaller
+    std::optional<int64_t> epoch = std::nullopt;  // the sentinels' configuration epoch
+    bool replica_may_lag = false;                 // as in Acknowledgements
+  };
+  // Opens the marker, after each handshake. `done` gets the server's response, if there is one. If
+  // the server cannot be used, the connection is broken first.
+  void Open(const Observed& observed, std::function<void(const redisReply&)> done);
+  // Signs off, and stops the timers.
+  void Stop();
+  // Ends the grace period on an operator's word.
+  void EndGrace();
+
+  // Write and read a Script::kRegistry call.
+  void EncodeEntry(absl::string_view head, absl::string_view script, RespWriter* out) const;
+  Pipeline::Verdict OnEntryWritten(const redisReply& reply, BootTime sent);
+
+ private:
+  void ApplyOne(Recovery::Effect& effect);
+  BeatTimer MakeTimer(uv_loop_t* loop, Recovery::Timer timer);
+  void OnOpened(const redisReply& reply, BootTime sent);
+  void ReadReplicas();
+
+  const Parts parts_;
+  const std::function<void(Recovery::Effect&)> apply_;
+  EffectQueue<Recovery::Effect> effects_;
+  std::array<BeatTimer, 4> timers_;  // by Recovery::Timer
+};
+
+}  // namespace holdfast::redis
