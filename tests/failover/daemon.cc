@@ -74,7 +74,9 @@ Daemon::Daemon(World* world, Servers* servers, Checker* checker, Options options
   store.url = servers->Url();
   store.max_lease = options_.max_lease;
   store.acked_replicas = options_.acked_replicas;
-  store.random = world_.RandomFor(options_.name);
+  store.random = [this] {
+    return world_.RandomFor(absl::StrCat(options_.name, " ", world_.Now().nanos()))();
+  };
   store.clock = world;
   store.log = [this](auto, absl::string_view text) { world_.Note(options_.name, " logs ", text); };
   store_ = MakeRedisStore(std::move(store), process_.loop()).value();
