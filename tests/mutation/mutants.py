@@ -172,7 +172,7 @@ REMOVED_RULES = [
         ("recovery.cc", "has_replicas_ || IsSessionless(request)", "has_replicas_"),
         ANY_ORIGIN]),
     ("reassigned-slots", CLUSTER, [
-        ("cluster_grace.cc", "LostInMove(move, lost_at))", "LostInMove(move, lost_at); lost && history_.SeenFor(slot))")]),
+        ("cluster_recovery.cc", "LostInMove(move, lost_at))", "LostInMove(move, lost_at); lost && history_.SeenFor(slot))")]),
     # A daemon that stops cleanly is waited for if it has yet to reclaim its locks.
     ("sign-off", ADDRESS, [
         ("registry.lua", "local owes = grace > now and not reclaimed", "local owes = false")]),

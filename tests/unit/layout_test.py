@@ -27,6 +27,11 @@ INCLUDES = [
      'src/store/memory/a.cc: #include "src/store/redis/scripts.h"'),
     (r"src/store/redis/", None, r'"src/store/(memory|redlock)/', "a store knows no other store",
      'src/store/redis/a.cc: #include "src/store/memory/memory_store.h"'),
+    (r"src/store/redis/(failover/(recovery|standing|recent_changes|reclaim_progress)"
+     r"|cluster/(cluster_recovery|topology|node_state|shard|slot_history|layout))\.", None,
+     r"<(uv\.h|hiredis)|_timer\.h|/(connection|async_socket|handshake|pipeline|recovery_driver|node|cluster_(node|store))\.h",
+     "the failover state machines have no sockets or timers",
+     'src/store/redis/failover/recovery.h: #include "src/store/redis/net/connection.h"'),
     (r"src/store/etcd/", None, r'"src/store/(memory|redis|redlock|table)/', "a store knows no other store",
      'src/store/etcd/a.cc: #include "src/store/redis/uv_timer.h"'),
     (r"src/store/redlock/", None, r'"src/store/(memory|redis)/', "a Redlock's servers are any stores",

@@ -1,72 +1,114 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// One primary as the cluster's store sees it: its store, and how it is. Requests wait for the first
-// connection, for which a slot that is moved to a new server does not let its callers fail.
+// One primary of a cluster: a Node with a marker for each hash slot that the server has. It opens a
+// slot's marker (open_slot.lua) before the first request for it, and returns requests for other
+// slots to the ClusterStore. Requests wait for the first attempt to connect.
+//
+// Everything happens on the loop's thread.
 #pragma once
 
-#include <cstdint>
+#include <deque>
 #include <memory>
+#include <optional>
 #include <string>
-#include <utility>
 #include <vector>
 
-#include "src/store/redis/cluster/node_store.h"
-#include "src/store/store.h"
+#include "src/store/redis/cluster/cluster_recovery.h"
+#include "src/store/redis/cluster/node_monitor.h"
+#include "src/store/redis/cluster/slot_gate.h"
+#include "src/store/redis/node/node.h"
 
 namespace holdfast::redis {
 
-class ClusterNode final : private StoreListener {
+class ClusterNode final : public NodeState,
+                          private Node::Host,
+                          private SlotGate::Host,
+                          private StoreListener {
  public:
-  class Owner {
-   public:
-    virtual ~Owner() = default;
-    virtual void OnNodeUp(ClusterNode& node) = 0;
-    virtual void OnNodeDown(ClusterNode& node, const std::string& why) = 0;
-    virtual void OnNodeReply(StoreReply reply) = 0;
-    // Neither kUp nor kDown.
-    virtual void OnNodeEvent(ClusterNode& node, StoreEvent event) = 0;
-  };
+  // `url` is the server's, and has its id. `cluster` outlives the node.
+  ClusterNode(const RedisStoreOptions& options, const NodePlace& at, const RedisUrl& url,
+              uv_loop_t* loop, ClusterStore* cluster);
+  // Stops here, because the end of the connection calls this object.
+  ~ClusterNode() override { Stop(); }
+  static ClusterNode& Of(NodeState& state) { return static_cast<ClusterNode&>(state); }
 
-  ClusterNode(NodePlace place, std::unique_ptr<NodeStore> store, Owner* owner)
-      : place(std::move(place)), store_(std::move(store)), owner_(*owner) {}
-
-  const NodePlace place;
-
-  absl::Status Start() { return store_->Start(this); }
+  // As in Store.
+  absl::Status Start() { return node_.Start(this); }
   void Submit(StoreRequest&& request);
-  void Flush() { store_->Flush(); }
+  void Flush() { node_.Flush(); }
+  void Stop();
 
-  NodeStore& store() { return *store_; }
-  const NodeStore& store() const { return *store_; }
-  bool up() const { return up_; }
-  // The first attempt to connect is over.
-  bool was_tried() const { return was_tried_; }
+  void Apply(const ClusterRecovery::ToNode& effect);
+  // The slot is at another node. ClusterStore::HandOver() follows, maybe at once.
+  void Leave(int slot) { gate_.Leave(slot); }
+  // Opens the slot soon if it is in use, before a request needs it. Its marker then names this
+  // server, and what other servers lose later does not concern it.
+  void OpenSoon(int slot);
+  // A renewal that accesses only the lock. `asked`: the server is importing the slot.
+  void RenewAlone(StoreRequest renewal, bool asked);
+  // The slot has come from another server, with wait queues that have entries of `daemon`.
+  void TakeOverQueues(int slot, const std::string& daemon);
+  // The result of a read that the watch feed had to make at another node.
+  void OnReadElsewhere(Result result) { responder_.Answer(kFeedRequestId, std::move(result)); }
 
-  // It got its first slots after this daemon had come, and is what it was then: nothing of them can
-  // have been lost before.
-  bool is_fresh() const {
-    return joined && !store_->past().was_replica() && store_->past().lives() <= 1;
-  }
-
-  // Of the cluster's store.
-  size_t slots = 0;           // that it has by the latest map
-  uint64_t slots_digest = 0;  // of the same
-  BootTime moved_at;          // when one of its slots last arrived or was migrating
-  BootTime gave_slot_at;      // when this daemon last saw one of them go to another node
-  bool joined = false;        // it was not in the first one
-  bool watched = false;
-  BootTime grace_until;  // the latest of its slots, as far as is known
+  Connection& connection() { return connection_; }
+  WatchFeed& feed() { return node_.feed(); }
+  // Whether any daemon watches, according to this server.
+  bool watched() const { return watched_; }
 
  private:
-  void OnStoreReply(StoreReply reply) override { owner_.OnNodeReply(std::move(reply)); }
-  void OnStoreEvent(StoreEvent event) override;
-  void SubmitEarly();
+  // Node::Host
+  void Open(const std::function<void()>& done) override;
+  void OnDown() override;
+  std::optional<Result> Refusal(const StoreRequest& request) override;
+  void Send(std::unique_ptr<Command> command) override;
+  void Encode(const Command& command, absl::string_view head, absl::string_view script,
+              RespWriter* out) override;
+  Pipeline::Verdict OnReply(std::unique_ptr<Command> command, const redisReply& reply) override;
+  void NoteGrace(absl::Duration remaining, const std::string& why) override;
+  void NoteChange(const StoreRequest& request, BootTime sent, const Result& result) override;
+  void OnHeard(const HeardNews& heard) override;
+  bool Serves(const KeyName& name) override;
 
-  const std::unique_ptr<NodeStore> store_;
-  Owner& owner_;
-  bool up_ = false;
-  bool was_tried_ = false;
-  std::vector<StoreRequest> early_;
+  // SlotGate::Host
+  void Carry(std::unique_ptr<Command> command) override { node_.Transmit(std::move(command)); }
+  void OpenSlot(int slot) override;
+  void HandOver(int slot, SlotGate::Commands commands) override;
+  void GiveUp(SlotGate::Commands commands, SlotGate::Why why) override;
+
+  // StoreListener
+  void OnStoreReply(StoreReply reply) override;
+  void OnStoreEvent(StoreEvent event) override;
+
+  ClusterRecovery::SlotPast PastOf(int slot);
+  void LoadOpenSlot();
+  void OpenMore();
+  void SendOpenSlot(int slot);
+  void OnMarker(int slot, BootTime sent, const redisReply& reply);
+  void OnNotOpened(int slot, const redisReply& reply);
+  void NotCarriedOut(std::unique_ptr<Command> command, const SlotTrouble& trouble);
+  void OnRenewedAlone(StoreRequest renewal, bool asked, BootTime sent, const redisReply* reply);
+  void SendBehindOthers(StoreRequest renewal);
+  // A listing leaves out the keys of a slot that is being moved.
+  void SkipSlot(std::unique_ptr<Command> command);
+  void Refuse(const Command& command, const std::string& why);
+
+  ClusterStore& cluster_;
+  const Clock& clock_;
+  Node node_;
+  // Parts of node_.
+  Connection& connection_;
+  Responder& responder_;
+  const KeyLayout& layout_;
+  const ScriptSet& scripts_;
+
+  NodeMonitor monitor_;
+  SlotGate gate_;
+  UvTimer open_timer_;
+  std::string open_slot_sha_;  // empty: the server does not know the script
+  std::deque<int> to_open_;
+  std::vector<StoreRequest> early_;  // submitted before the first attempt to connect was over
+  bool watched_ = false;
 };
 
 }  // namespace holdfast::redis

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // A Store over all primaries of a Redis Cluster. A request goes to the node that has its key's hash
-// slot, and comes back to be sent on if the slot has moved.
+// slot, and is routed again if the slot has moved. It feeds ClusterRecovery with slot maps and the
+// nodes' events, and applies its effects.
 //
-// The store is up while one of the servers is. Keys of the others are refused for now
-// (StoreFailureKind::kRefused).
+// The store is up while one of the servers is. Requests for the others' keys get
+// StoreFailureKind::kRefused.
 #pragma once
 
 #include <memory>
@@ -13,23 +14,18 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
-#include "src/store/redis/cluster/cluster_grace.h"
-#include "src/store/redis/cluster/cluster_listening.h"
+#include "src/store/redis/cluster/cluster_node.h"
+#include "src/store/redis/cluster/cluster_recovery.h"
+#include "src/store/redis/cluster/cluster_subscriptions.h"
+#include "src/store/redis/cluster/layout_record.h"
 #include "src/store/redis/cluster/map_keeper.h"
-#include "src/store/redis/cluster/node_set.h"
-#include "src/store/redis/cluster/shard_set.h"
-#include "src/store/redis/node/options.h"
+#include "src/store/redis/failover/effect_queue.h"
 #include "src/store/redis/requests/redis_directory.h"
 #include "src/store/store.h"
 
 namespace holdfast::redis {
 
-class ClusterStore final : public Store,
-                           private NodeSet::Host,
-                           private NodeStore::Cluster,
-                           private ClusterNode::Owner,
-                           private ShardRegistry::Owner,
-                           private ClusterListening::Host {
+class ClusterStore final : public Store {
  public:
   // `url` has seeds.
   ClusterStore(RedisStoreOptions options, const RedisUrl& url, uv_loop_t* loop);
@@ -38,13 +34,51 @@ class ClusterStore final : public Store,
   absl::Status Start(StoreListener* listener) override;
   void Submit(StoreRequest request) override { queue_.push_back(std::move(request)); }
   void Flush() override;
-  void EndGrace() override { grace_.EndGrace(); }
+  void EndGrace() override { Apply(recovery_.EndGrace(clock_.Now())); }
   Directory* directory() override { return &directory_; }
   std::string Describe() const override { return url_.Describe(); }
   void Stop() override;
 
+  // ---- For the store's own parts
+  ClusterTopology& topology() { return topology_; }
+  ClusterRecovery& recovery() { return recovery_; }
+  ClusterSubscriptions& subscriptions() { return subscriptions_; }
+  // Takes the result of any event of recovery().
+  void Apply(ClusterRecovery::Effects effects) { effects_.Apply(std::move(effects)); }
+
+  // The slot's node; null while it is down or unknown.
+  ClusterNode* UpNodeOf(int slot) const;
+  std::vector<ClusterNode*> AllUp() const;
+  // The slot map may be out of date.
+  void RefreshMapSoon() { map_keeper_.AskSoon(); }
+  // Emits the first kUp, unless a node or a shard is still being tried.
+  void ReportUpIfReady();
+
+  void OnNodeUp(ClusterNode& node);
+  void OnNodeDown(ClusterNode& node, const std::string& why);
+  void OnNodeReply(StoreReply reply);
+  // Neither kUp nor kDown.
+  void OnNodeEvent(StoreEvent event);
+  void OnActivity(NodeState& node, SlotActivity activity);
+  // A server says where the slot is. HandOver() follows.
+  void OnElsewhere(int slot, const RedisAddress& address);
+  // The slot's previous node has nothing of it in flight. These requests go to the next one.
+  void HandOver(int slot, std::vector<StoreRequest> requests);
+  // The renewal's slot is being moved, and its lock has arrived at `address` already.
+  void RenewAt(const RedisAddress& address, StoreRequest renewal);
+  // See Recovery::Repeat.
+  void Repeat(std::vector<StoreRequest> requests);
+  void Answer(uint64_t id, Result result);
+  void Emit(StoreEvent event);
+
  private:
+  void ApplyOne(ClusterRecovery::Effect& effect);
   void OnMap(const SlotMap& map);
+  void AddNode(const NodePlace& place);
+  void AddShard(int anchor);
+  // Routes the slot to its next node.
+  void Settle(int slot);
+  Connection* ConnectionFor(int slot) const;
   void NoteUp(const std::string& detail);
   void NoteDown(const std::string& why);
   void Dispatch(StoreRequest&& request);
@@ -53,71 +87,30 @@ class ClusterStore final : public Store,
   void List(StoreRequest request);
   void OnListed(uint64_t id, ListPage* page);
 
-  // NodeSet::Host
-  std::unique_ptr<ClusterNode> MakeNode(const NodePlace& place) override;
-  void OnSlotMoved(int slot, ClusterNode* from, ClusterNode& to) override;
-
-  // ClusterNode::Owner
-  void OnNodeUp(ClusterNode& node) override;
-  void OnNodeDown(ClusterNode& node, const std::string& why) override;
-  void OnNodeReply(StoreReply reply) override;
-  void OnNodeEvent(ClusterNode& node, StoreEvent event) override;
-
-  // NodeStore::Cluster
-  NodeStore::SlotPast PastOf(int slot, const NodeStore& store) const override {
-    return grace_.PastOf(slot, store);
-  }
-  int AnySlotOf(const NodeStore& store) const override { return nodes_.FirstSlotOf(store); }
-  bool IsRoutedTo(int slot, const NodeStore& store) override;
-  bool OnSlotOpened(const NodeStore& store, const NodeStore::OpenedSlot& opened,
-                    BootTime sent) override;
-  void OnMigrations(const NodeStore& store, const MigrationWatch::View& before) override;
-  bool PollSources() override { return grace_.moves().PollSources(); }
-  void OnGrace(const NodeStore& store, absl::Duration remaining, const std::string& why) override;
-  void OnAnswerOf(int slot, bool marked) override;
-  void OnElsewhere(int slot, const RedisAddress& address) override;
-  void OnDoubt() override { map_keeper_.AskSoon(); }
-  void OnMaxLease(absl::Duration greatest) override { grace_.history().NoteMaxLease(greatest); }
-  void HandOver(int slot, std::vector<StoreRequest> requests) override;
-  void HandOverLines(int slot, const std::string& life) override;
-  void LookFor(const NodeStore& store, const KeyName& name) override;
-  void OnHeard(const NodeStore& store, const HeardNews& heard) override;
-  void RenewAt(const RedisAddress& address, StoreRequest renewal) override;
-
-  // ShardRegistry::Owner
-  void OnShardTried() override;
-  uint64_t OnShardLostData(const std::string& why) override;
-  void Repeat(std::vector<StoreRequest> requests) override;
-  void OnShardComplete(ShardRegistry& shard) override { grace_.OnShardComplete(shard); }
-  void OnShardAdmits(ShardRegistry& shard) override { grace_.OnShardAdmits(shard); }
-
-  // ClusterListening::Host
-  ClusterNode* ListenerOf(int slot) override;
-  std::vector<ClusterNode*> AllUp() override { return nodes_.AllUp(); }
-  void Answer(uint64_t id, Result result) override;
-  void Emit(StoreEvent event) override;
-
   const RedisStoreOptions options_;
   const RedisUrl url_;
   uv_loop_t* const loop_;
   const Clock& clock_;
   const KeyLayout layout_;
   StoreListener* listener_ = nullptr;
+  uint64_t last_repeat_id_ = kFirstRepeatId;
   MapKeeper map_keeper_;
-  NodeSet nodes_;
-  ShardSet shards_;
-  ClusterGrace grace_;
-  ClusterListening listening_;
+  ClusterTopology topology_;
+  std::vector<std::shared_ptr<NodeState>> dropped_;  // deleted by the next Flush()
+  ClusterRecovery recovery_;
+  EffectQueue<ClusterRecovery::Effect> effects_;
+  LayoutRecord layout_record_;
+  ClusterSubscriptions subscriptions_;
   RedisDirectory directory_;
+  UvTimer recovery_timer_;
   UvTimer retry_timer_;  // causes a loop iteration, which ends with Flush()
 
   absl::flat_hash_set<std::string> known_ids_;  // of servers: one may come back at another address
   enum class Record { kUnread, kReading, kRead };
-  Record layout_record_ = Record::kUnread;
+  Record layout_state_ = Record::kUnread;
   bool up_ = false;
   bool watched_ = false;
   bool slots_moved_ = false;  // since the last Flush()
-  uint64_t losses_ = 0;       // how many kForgot were emitted
   std::string why_down_;
   std::vector<StoreRequest> queue_;
   std::vector<StoreRequest> flushing_;  // swapped with queue_, so that both keep their memory

@@ -138,7 +138,7 @@ void Node::OnDisconnected(const std::string& why) {
   why_down_ = why;
   responder_.set_unreachable_reason(why);
   heartbeat_.set_up(false);
-  host_.OnDown(was_up);
+  host_.OnDown();
   responder_.acknowledgements().Fail({StoreFailureKind::kUnreachable, true, why});
   pipeline_.Reset();
   encoder_.sessionless_records().Clear();

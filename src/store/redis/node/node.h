@@ -2,7 +2,7 @@
 //
 // Carries store requests to one Redis primary and their results back. It connects the parts that
 // every topology needs. Markers and grace periods differ, and belong to its Host: RedisStore for a
-// standalone primary, NodeStore in a cluster.
+// standalone primary, ClusterNode in a cluster.
 //
 // Everything happens on the loop's thread.
 #pragma once
@@ -35,7 +35,7 @@ class Node final : private Connection::Owner, private Pipeline::Host {
     // calls `done` once the server has responded.
     virtual void Open(const std::function<void()>& done) = 0;
     // The connection has ended. Calls that the host still keeps go to Node::OnLost().
-    virtual void OnDown(bool was_up) = 0;
+    virtual void OnDown() = 0;
 
     // The result of a request that must not be sent now, or nullopt.
     virtual std::optional<Result> Refusal(const StoreRequest& request) = 0;

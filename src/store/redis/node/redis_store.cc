@@ -69,7 +69,7 @@ void RedisStore::Open(const std::function<void()>& done) {
                [done](const redisReply&) { done(); });
 }
 
-void RedisStore::OnDown(bool /*was_up*/) {
+void RedisStore::OnDown() {
   if (sentinels_ != nullptr) sentinels_->OnPrimaryDown();
   driver_.Apply(recovery_.OnDisconnected());
 }

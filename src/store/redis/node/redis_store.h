@@ -38,7 +38,7 @@ class RedisStore final : public Store, private Node::Host {
 
   // Node::Host
   void Open(const std::function<void()>& done) override;
-  void OnDown(bool was_up) override;
+  void OnDown() override;
   std::optional<Result> Refusal(const StoreRequest& request) override {
     return Recovery::MayRefuse(request) ? recovery_.Refusal(request, clock_.Now()) : std::nullopt;
   }

@@ -1,5 +1,5 @@
 -- SPDX-License-Identifier: Apache-2.0
--- Decides whether a shard's primary has every lock that may still be in use (cluster/shard_registry.h). The registry proves
+-- Decides whether a shard's primary has every lock that may still be in use (cluster/shard.h). The registry proves
 -- that only for slots that the shard has had for a while, on a server that has dropped none of them.
 -- KEYS: STATE, of the shard
 -- ARGV: MARKER, SHARD_SLOTS (a digest of the shard's slots; empty: the daemon has seen data loss), SHARD_TRUSTED (YES: an

@@ -129,7 +129,7 @@ redis.call('HSET', state, STATE_FORMAT, FORMAT, STATE_INCARNATION, inc, STATE_GR
 if tonumber(ARGV[OPEN_TOKEN]) > (tonumber(token or 0) or math.huge) then
   redis.call('HSET', state, STATE_TOKEN, ARGV[OPEN_TOKEN])
 end
--- The other daemons read a raised value with their next heartbeat (registration.cc has the interval).
+-- The other daemons read a raised value with their next heartbeat (recovery.cc has the interval).
 known_at = tonumber(known_at or 0) or 0
 local known_span = known_at > now and math.min(tonumber(span_before or 0) or 0, stored_span) or stored_span
 if others and MAX_LEASE > stored_span then

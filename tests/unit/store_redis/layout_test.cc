@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/cluster/layout_record.h"
+#include "src/store/redis/cluster/layout.h"
 
 #include <gtest/gtest.h>
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Who waits for a key's release, and who watches, over all servers of a cluster. To the engine a
-// subscription lasts as long as the store is up; here it is made anew where a server comes back or
-// the key's slot has gone to another one.
+// The subscriptions to key releases, and the watches, on all servers of a cluster. To the engine a
+// subscription lasts as long as the store is up. Here it is made again when a server comes back or
+// the key's slot moves.
 #pragma once
 
 #include <cstdint>
@@ -18,48 +18,39 @@
 
 namespace holdfast::redis {
 
-class ClusterListening {
+class ClusterSubscriptions {
  public:
-  class Host {
-   public:
-    virtual ~Host() = default;
-    // Who has the slot and is up; null: nobody.
-    virtual ClusterNode* ListenerOf(int slot) = 0;
-    virtual std::vector<ClusterNode*> AllUp() = 0;
-    virtual void Answer(uint64_t id, decltype(StoreReply::result) result) = 0;
-    virtual void Emit(StoreEvent event) = 0;
-  };
-
-  ClusterListening(const KeyLayout& layout, Host* host) : layout_(layout), host_(*host) {}
+  ClusterSubscriptions(const KeyLayout& layout, ClusterStore* cluster)
+      : layout_(layout), cluster_(*cluster) {}
 
   void Subscribe(uint64_t id, const KeyName& name);
   void Unsubscribe(const KeyName& name);
   void Watch(uint64_t id, const WatchOp& op);
   void Unwatch(const UnwatchOp& op);
 
-  // Whether a hold that `node` watches is over, whose key is elsewhere now.
-  void LookFor(ClusterNode& node, const KeyName& name);
+  // Reads a key for the watch feed of `node`, which tracks a hold whose slot is elsewhere now.
+  void ReadElsewhere(ClusterNode& node, const KeyName& name);
 
   // `node` has come back, or is new.
   void OnNodeUp(ClusterNode& node);
   // At the end of a grace period the watches are repeated, because reclaims cause no events.
   void OnGrace(absl::Duration remaining);
-  // The slot has gone from one to the other; null: nobody had it.
+  // `from` is null if no node had the slot.
   void OnMoved(int slot, ClusterNode* from, ClusterNode& to);
-  // Whether the answer is to a request of this.
+  // Returns whether it is the response to one of this class's requests.
   bool OnReply(const StoreReply& reply);
-  // The store is down: so are all subscriptions.
+  // The store is down, which ends all subscriptions.
   void Clear();
 
  private:
-  // Requests of this to the servers have ids that the engine does not use.
-  static constexpr uint64_t kOwn = uint64_t{1} << 63;
+  // The engine uses no id from here on.
+  static constexpr uint64_t kFirstOwnId = uint64_t{1} << 63;
   struct Purpose {
-    enum class Kind { kSubscribe, kSubscribeAgain, kWatch, kWatchAgain, kLook };
+    enum class Kind { kSubscribe, kSubscribeAgain, kWatch, kWatchAgain, kRead };
     Kind kind = Kind::kSubscribe;
     uint64_t id = 0;  // of the engine's request
     KeyName name = {};
-    ClusterNode* node = nullptr;  // that looks, or is watched again
+    ClusterNode* node = nullptr;  // that reads, or is watched again
   };
 
   void SubscribeAgain(const KeyName& name, ClusterNode& node);
@@ -70,13 +61,13 @@ class ClusterListening {
   void AnswerWatch(uint64_t id);
 
   const KeyLayout& layout_;
-  Host& host_;
+  ClusterStore& cluster_;
   bool in_grace_ = false;
-  uint64_t last_id_ = kOwn;
-  absl::flat_hash_map<uint64_t, Purpose> asked_;
+  uint64_t last_id_ = kFirstOwnId;
+  absl::flat_hash_map<uint64_t, Purpose> pending_;
   absl::flat_hash_map<int, absl::flat_hash_set<KeyName>> names_;  // by slot: what is waited for
   std::set<std::pair<int, WatchOp>> watches_;       // with the slot of an exact one, or kNoSlot
-  absl::flat_hash_map<uint64_t, size_t> starting_;  // WatchOps, and how many servers owe an answer
+  absl::flat_hash_map<uint64_t, size_t> starting_;  // WatchOps, and the responses still due
 };
 
 }  // namespace holdfast::redis

@@ -1,0 +1,203 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The failover protocol of a cluster (docs/store-internals.md, "Cluster"). Each hash slot has its
+// own grace period, which open_slot.lua decides from what this machine knows: PastOf(). For that it
+//
+//  * tracks which slots have moved, and when any node may last have lost data. It sees that in the
+//    slot maps and each node's SlotActivity, and takes earlier events from the layout record;
+//  * points each Shard at its primary, and accepts the shard's proof that nothing is missing;
+//  * has the engine reclaim its holds after a loss, and reports the longest grace period to it.
+//
+// It is a pure state machine: each event takes the time and returns effects. ClusterStore applies
+// them.
+#pragma once
+
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "src/store/redis/cluster/layout.h"
+#include "src/store/redis/cluster/slot_history.h"
+#include "src/store/redis/cluster/topology.h"
+
+namespace holdfast::redis {
+
+class ClusterRecovery {
+ public:
+  // ---- Effects
+  struct ToNode {
+    enum Action {
+      kPollActivity,       // OnActivity() follows
+      kReadRecord,         // read its record now instead of with the next periodic call
+      kRefuseUnconfirmed,  // refuse the grants and renewals that wait for confirmation, with `why`
+      kCloseSlots,         // open each slot again before its next use
+      kOpenSlots,          // open those of `slots` that are in use, before a request needs them
+      kReopenSlots,        // the same, even if they are open
+    };
+    NodeState* node;
+    Action action;
+    std::vector<int> slots = {};
+    std::string why = {};
+  };
+  // Connect the shard's registry to `primary`, or disconnect it if that is null.
+  struct ConnectShard {
+    Shard* shard;
+    const NodeState* primary;
+  };
+  // Send `check` now. Without one, check in a moment.
+  struct CheckShard {
+    Shard* shard;
+    std::optional<Shard::Check> check;
+  };
+  struct EndShardGrace {
+    Shard* shard;
+  };
+  struct RemoveShard {
+    std::shared_ptr<Shard> shard;  // the last reference
+  };
+  struct WriteLayout {
+    Layout layout;
+    absl::Duration max_lease;
+  };
+  // For OnTimer(). Nullopt stops it.
+  struct SetTimer {
+    std::optional<absl::Duration> after;
+  };
+  // A StoreEvent goes to the engine.
+  using Effect = std::variant<ToNode, ConnectShard, CheckShard, EndShardGrace, RemoveShard,
+                              WriteLayout, SetTimer, StoreEvent>;
+  using Effects = std::vector<Effect>;
+
+  // `topology` outlives it. `no_grace` applies until the store is first up.
+  ClusterRecovery(ClusterTopology* topology, absl::Duration max_lease, bool no_grace)
+      : topology_(*topology), max_lease_(max_lease), no_grace_(no_grace) {}
+
+  // ---- Slot maps
+  // Before and after a map is applied to the routes. `primaries`: from
+  // ClusterTopology::AssignSlots().
+  void BeginMap(BootTime now);
+  [[nodiscard]] Effects EndMap(std::vector<NodeState*> primaries, BootTime now);
+  // The slot's requests go to `to` from now on. `from` is null if no node had it.
+  void OnSlotMoved(int slot, NodeState* from, NodeState& to, BootTime now);
+  // For each copy of the layout record, once all nodes were tried, and after the last one.
+  [[nodiscard]] Effects OnRecordedLayout(const Layout& recorded, BootTime now);
+  [[nodiscard]] Effects OnLayoutRead(BootTime now);
+  bool has_map() const { return mapped_at_.has_value(); }
+
+  // ---- Nodes
+  [[nodiscard]] Effects OnNodeUp(NodeState& node, BootTime now);
+  void OnNodeDown(NodeState& node, BootTime now);
+  // The result of a poll. The targets of its migrations are in the topology.
+  [[nodiscard]] Effects OnActivity(NodeState& node, SlotActivity activity, BootTime now);
+  // A node reports the greatest --max-lease among the daemons.
+  void NoteMaxLease(absl::Duration greatest, BootTime now);
+
+  // ---- Opening a slot (open_slot.lua)
+  // A node that has given a slot away since its last poll may have been flushed before that, and a
+  // node that is down may have given its last slot away first. A slot that has moved is opened only
+  // once polls and the next slot map have settled both.
+  [[nodiscard]] Effects PollSources();
+  bool KnowsSources(BootTime now) const;
+  // What a slot's grace period depends on, besides its own data. Durations are ages.
+  struct SlotPast {
+    absl::Duration node_intact_for;         // the server has lost no data that the slot had
+    absl::Duration cluster_intact_for;      // nor has any other
+    std::optional<absl::Duration> lost;     // LostInMove()
+    std::optional<BootTime> moved_at;       // SlotMove::at
+    std::optional<absl::Duration> seen;     // this daemon last saw its marker somewhere
+    std::optional<absl::Duration> vouched;  // an operator or the shard vouched that nothing is lost
+    int64_t token = 0;                      // the greatest that was granted
+    absl::Duration max_lease;               // the greatest among the daemons
+  };
+  SlotPast PastOf(int slot, const NodeState& node, BootTime now);
+  struct OpenedSlot {
+    int slot = kNoSlot;
+    std::string marker;
+    absl::Duration grace;
+    std::string why;  // for the log
+    bool marker_gone = false;
+    BootTime sent;
+  };
+  // Comes before any response about the slot.
+  [[nodiscard]] Effects OnSlotOpened(NodeState& node, const OpenedSlot& opened, BootTime now);
+  // A call found the slot's marker as it expected.
+  void NoteMarkerSeen(int slot, BootTime now) {
+    time_.now = now;
+    history_.NoteAnswer(slot);
+  }
+  void NoteToken(int64_t token) { token_ = std::max(token_, token); }
+
+  // ---- Shards
+  // After a node or a route has changed: points each shard at its primary, or away from one that is
+  // down.
+  [[nodiscard]] Effects ConnectShards();
+  // The shard's Recovery has found a loss.
+  [[nodiscard]] Effects OnShardLostData(Shard& shard, const std::string& why);
+  // Shard::complete_at() has advanced.
+  [[nodiscard]] Effects OnShardComplete(Shard& shard, BootTime now);
+  // The shard's Recovery admits acquires again after it has refused one.
+  [[nodiscard]] Effects OnShardAdmits(const Shard& shard, BootTime now);
+
+  // ---- Grace periods
+  // After each kUp, and before kDown. No grace period is reported in between.
+  [[nodiscard]] Effects OnStoreUp(BootTime now);
+  void OnStoreDown() { store_up_ = false; }
+  // One of the node's slots grants nothing for so long.
+  [[nodiscard]] Effects OnGrace(NodeState& node, absl::Duration remaining, const std::string& why,
+                                BootTime now);
+  [[nodiscard]] Effects OnTimer(BootTime now);
+  // Ends all of them on an operator's word.
+  [[nodiscard]] Effects EndGrace(BootTime now);
+
+ private:
+  // Gives SlotHistory the time of the current event.
+  struct EventTime final : Clock {
+    BootTime Now() const override { return now; }
+    BootTime now;
+  };
+
+  // When any node may last have lost data.
+  BootTime LostAt(BootTime now) const;
+  void FinishMap(BootTime now);
+  void NoteMigration(const Migration& migration, bool changed, BootTime now);
+  void MarkSlotsMoved(NodeState& node, BootTime at);
+  Layout CurrentLayout(BootTime now) const;
+
+  void AssignShards(BootTime now);
+  void RouteShards();
+  void SetRouted(Shard& shard, bool routed);
+  void Distrust(Shard* shard, BootTime now);
+  void AdvanceProof(Shard* shard);
+  std::optional<BootTime> ProofOf(const Shard& shard) const;
+  bool KnowsMigrationsOf(const NodeState& node) const;
+
+  void ExtendGrace(NodeState& node, absl::Duration remaining, const std::string& why, BootTime now);
+  void ReopenSlots(NodeState& node, BootTime now);
+  void ReportGrace(const std::string& why, BootTime now);
+  void ReportLoss(const std::string& why);
+  absl::Duration RemainingGrace(BootTime now) const;
+  Effects TakeEffects() { return std::exchange(effects_, {}); }
+
+  ClusterTopology& topology_;
+  const absl::Duration max_lease_;
+  const bool no_grace_;
+  Effects effects_;  // of the current event
+  EventTime time_;
+  SlotHistory history_{time_};
+  std::vector<NodeState*> primaries_;  // by slot, according to the last map
+  std::optional<BootTime> mapped_at_;
+  std::optional<BootTime> shards_mapped_at_;  // not advanced by OnLayoutRead()
+  std::optional<BootTime> awaits_map_until_;
+  bool has_read_layout_ = false;
+  BootTime lost_at_;
+  bool store_up_ = false;
+  std::optional<BootTime> first_up_at_;
+  std::optional<BootTime> ended_at_;  // by an operator
+  int64_t token_ = 0;
+  uint64_t losses_ = 0;  // how many kForgot were emitted
+};
+
+}  // namespace holdfast::redis

@@ -1,0 +1,241 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "src/store/redis/cluster/node_monitor.h"
+
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "src/store/redis/cluster/cluster_store.h"
+#include "src/store/redis/net/unreachable.h"
+#include "src/store/redis/protocol/answer_shape.h"
+
+namespace holdfast::redis {
+namespace {
+
+constexpr absl::Duration kTickInterval = absl::Seconds(1);
+constexpr int kTicksPerRecord = 10;
+
+// From a line of INFO commandstats, such as "cmdstat_migrate:calls=3,usec=...".
+uint64_t CallsOf(absl::string_view command, absl::string_view statistics) {
+  const std::string head = absl::StrCat("cmdstat_", command, ":calls=");
+  const size_t at = statistics.find(head);
+  if (at == absl::string_view::npos) return 0;
+  statistics.remove_prefix(at + head.size());
+  uint64_t calls = 0;
+  return absl::SimpleAtoi(statistics.substr(0, statistics.find(',')), &calls) ? calls : 0;
+}
+
+}  // namespace
+
+NodeMonitor::NodeMonitor(const RedisStoreOptions& options, NodeState* state, Node* node,
+                         uv_loop_t* loop, ClusterStore* cluster)
+    : state_(*state),
+      node_(*node),
+      connection_(node->connection()),
+      cluster_(*cluster),
+      clock_(*options.clock),
+      own_max_lease_(options.max_lease),
+      timer_(loop, [this] { OnTick(); }) {}
+
+void NodeMonitor::Start(const Then& then) {
+  state_.history.OnHandshake(node_.handshake().server(), clock_.Now());
+  const Then poll = [this, then] {
+    ReportMaxLease();
+    PollActivity([this, then] {
+      timer_.Start(kTickInterval);
+      then();
+    });
+  };
+  const int slot = cluster_.topology().FirstSlotOf(state_);
+  if (slot == kNoSlot) return poll();
+  state_.history.hides_an_id() ? ReadHiddenRecord(slot, poll) : ReadRecord(slot, poll);
+}
+
+void NodeMonitor::Stop() {
+  timer_.Stop();
+  connection_is_new_ = true;
+  polling_ = poll_again_ = false;
+  after_this_poll_.clear();
+  after_next_poll_.clear();
+}
+
+void NodeMonitor::OnTick() {
+  timer_.Start(kTickInterval);
+  // A server keeps its connections when it is made a replica, and a primary again.
+  const bool asked = connection_.Call({"INFO", "replication"}, [this](const redisReply* reply) {
+    if (reply == nullptr || IsError(reply)) return;
+    ServerInfo server;
+    ParseInfo(TextOf(reply), &server);
+    if (!state_.history.IsSame(server)) connection_.Break("the server has become a replica");
+  });
+  const int slot = cluster_.topology().FirstSlotOf(state_);
+  if (asked && ++ticks_ % kTicksPerRecord == 0 && slot != kNoSlot) {
+    // By its SHA, which costs the server less. Later commands may overtake it.
+    connection_.CallScript(node_.scripts().meet_text(), RecordArguments(slot),
+                           [this](const redisReply* reply) {
+                             if (reply != nullptr) OnRecord(*reply, nullptr);
+                           });
+  }
+  if (asked && slot != kNoSlot) {
+    connection_.Call({"HGET", node_.layout().OfSlot(slot).NodeKey(), state_field::kMaxLease},
+                     [this](const redisReply* reply) {
+                       int64_t millis = 0;
+                       if (!absl::SimpleAtoi(TextOf(reply), &millis)) return;
+                       max_lease_ = absl::Milliseconds(millis);
+                       ReportMaxLease();
+                     });
+  }
+  if (asked) PollActivity();
+  connection_.Flush();
+}
+
+void NodeMonitor::ReportMaxLease() {
+  const absl::Duration before = std::exchange(reported_max_lease_, max_lease_);
+  if (const auto warning = MaxLeaseWarning(own_max_lease_, max_lease_, before)) {
+    node_.log()(LogLevel::kWarn, *warning);
+  }
+  cluster_.recovery().NoteMaxLease(max_lease_, clock_.Now());
+}
+
+// ---- The node's record
+
+void NodeMonitor::ReadRecord(int slot, const Then& then) {
+  CallMeet(RecordArguments(slot), [this, then](const redisReply& reply) { OnRecord(reply, then); });
+}
+
+void NodeMonitor::RefreshRecord() {
+  const int slot = cluster_.topology().FirstSlotOf(state_);
+  if (!node_.up() || slot == kNoSlot) return;
+  ReadRecord(slot, nullptr);
+  connection_.Flush();
+}
+
+// For a server that hides an id, with the evidence for hidden_loss.lua.
+void NodeMonitor::ReadHiddenRecord(int slot, const Then& then) {
+  const Handshake::Evidence evidence = node_.handshake().EvidenceOfLoss(
+      record_read_at_.has_value() ? std::optional(clock_.Now() - *record_read_at_) : std::nullopt,
+      node_.responder().acknowledgements().replica_may_lag());
+  const auto on_reply = [this, then](const redisReply& reply) {
+    last_grant_ = {};
+    if (!HasCells(reply, met_row::kShape)) {
+      state_.history.OnUnverified(clock_.Now());
+    } else if (const absl::string_view doubt = TextOf(reply.element[met_row::kDoubt]);
+               !doubt.empty()) {
+      node_.log()(LogLevel::kWarn, doubt);
+    }
+    OnRecord(reply, then);
+  };
+  const Grant last = last_grant_;
+  if (last.slot == kNoSlot) return CallMeet(RecordArguments(slot, evidence), on_reply);
+  // Data that lacks any grant lacks the last one. An error means that its slot has gone.
+  connection_.Call(
+      {"HGET", node_.layout().OfSlot(last.slot).state_key(), state_field::kToken},
+      [=, this](const redisReply* reply) {
+        if (reply == nullptr) return;
+        int64_t stored = 0;
+        const bool has_it = absl::SimpleAtoi(TextOf(reply), &stored) && stored >= last.token;
+        CallMeet(RecordArguments(slot, evidence, !has_it && !IsError(reply)), on_reply);
+      });
+}
+
+std::vector<std::string> NodeMonitor::RecordArguments(int slot, const Handshake::Evidence& evidence,
+                                                      bool lacks_grant) const {
+  static_assert(call_arg::kMarker == 1 && meet_arg::kKnownFor == 2 && meet_arg::kLosses == 3 &&
+                meet_arg::kPromoted == 4 && meet_arg::kLacksGrant == 5 && meet_arg::kSameFor == 6 &&
+                meet_arg::kReplicas == 7 && meet_arg::kMayLag == 8);
+  const NodeHistory& history = state_.history;
+  const int64_t intact_ms = absl::ToInt64Milliseconds(clock_.Now() - history.intact_since());
+  return {"1",
+          node_.layout().OfSlot(slot).NodeKey(),
+          history.incarnation(),
+          history.losses().empty() ? "" : absl::StrCat(intact_ms),
+          history.losses(),
+          std::string(history.was_promoted() ? kYes : ""),
+          std::string(lacks_grant ? kYes : ""),
+          evidence.same_for,
+          evidence.replicas,
+          evidence.may_lag};
+}
+
+void NodeMonitor::CallMeet(const std::vector<std::string>& arguments,
+                           std::function<void(const redisReply&)> on_reply) {
+  std::vector<absl::string_view> words = {"EVAL", node_.scripts().meet_text()};
+  words.insert(words.end(), arguments.begin(), arguments.end());
+  connection_.Call(words, [on_reply = std::move(on_reply)](const redisReply* reply) {
+    if (reply != nullptr) on_reply(*reply);
+  });
+}
+
+void NodeMonitor::OnRecord(const redisReply& reply, const Then& then) {
+  // If the record's slot has gone, the next one that is opened here takes the record.
+  const bool slot_gone = ReadSlotTrouble(TextOf(&reply)).kind != SlotTrouble::Kind::kNone;
+  if (HasCells(reply, met_row::kShape)) {
+    record_read_at_ = clock_.Now();
+    state_.history.OnRecord(absl::Milliseconds(reply.element[met_row::kWholeFor]->integer),
+                            std::string(TextOf(reply.element[met_row::kLosses])),
+                            reply.element[met_row::kUnregistered]->integer != 0, *record_read_at_);
+    max_lease_ = absl::Milliseconds(reply.element[met_row::kMaxLease]->integer);
+  } else if (!slot_gone && then != nullptr) {
+    return connection_.Break(WhyUnfit("EVAL", TextOf(&reply)));
+  }
+  if (then != nullptr) then();
+}
+
+// ---- Slot activity
+
+void NodeMonitor::PollActivity(Then then) {
+  if (then != nullptr) after_next_poll_.push_back(std::move(then));
+  poll_again_ = true;
+  if (!polling_) BeginPoll();
+}
+
+// A transient error must not count as a poll that found nothing.
+bool NodeMonitor::HasResponded(absl::string_view command, const redisReply* reply) {
+  if (!IsTransientError(reply)) return reply != nullptr;
+  connection_.Break(WhyUnfit(command, TextOf(reply)));
+  return false;
+}
+
+void NodeMonitor::BeginPoll() {
+  poll_again_ = false;
+  after_this_poll_ = std::exchange(after_next_poll_, {});
+  polling_ = connection_.Call({"INFO", "commandstats"},
+                              [this, now = clock_.Now()](const redisReply* reply) {
+                                if (HasResponded("INFO", reply)) OnStatistics(TextOf(reply), now);
+                              });
+  connection_.Flush();
+}
+
+void NodeMonitor::OnStatistics(absl::string_view statistics, BootTime asked_at) {
+  SlotActivity activity{.migrate_calls = CallsOf("migrate", statistics),
+                        .addslots_calls = CallsOf("cluster|addslots", statistics) +
+                                          CallsOf("cluster|addslotsrange", statistics),
+                        .asked_at = asked_at};
+  for (const char* command : {"flushall", "flushdb", "cluster|flushslot", "sflush"}) {
+    activity.flush_calls += CallsOf(command, statistics);
+  }
+  if (absl::StrContains(statistics, "cmdstat_cluster|")) {
+    activity.setslot_calls = CallsOf("cluster|setslot", statistics);
+  }
+  // CLUSTER NODES is too expensive for every daemon to call it every second.
+  const bool unchanged = !std::exchange(connection_is_new_, false) &&
+                         state_.activity.migrations.empty() && activity.setslot_calls.has_value() &&
+                         activity.setslot_calls == state_.activity.setslot_calls;
+  if (unchanged) return EndPoll(std::move(activity));
+  connection_.Call({"CLUSTER", "NODES"}, [this, activity](const redisReply* reply) mutable {
+    if (!HasResponded("CLUSTER NODES", reply)) return;
+    if (!IsError(reply)) activity.migrations = ParseMigrations(TextOf(reply));
+    EndPoll(std::move(activity));
+  });
+  connection_.Flush();
+}
+
+void NodeMonitor::EndPoll(SlotActivity activity) {
+  cluster_.OnActivity(state_, std::move(activity));
+  for (const Then& then : std::exchange(after_this_poll_, {})) then();
+  polling_ = false;
+  if (poll_again_) BeginPoll();
+}
+
+}  // namespace holdfast::redis

@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "src/store/redis/cluster/node_state.h"
+
+#include <algorithm>
+
+namespace holdfast::redis {
+
+bool NodeHistory::IsSame(const ServerInfo& server) const {
+  if (server.role != kPrimaryRole) return false;
+  // Without replicas a server forgets its promotion after a while.
+  if (!server.was_promoted()) return true;
+  ServerInfo with_run_id = server;
+  with_run_id.run_id = run_id_;
+  return run_id_.empty() || with_run_id.NodeIncarnation() == incarnation_;
+}
+
+void NodeHistory::OnHandshake(const ServerInfo& server, BootTime now) {
+  const bool same = !incarnation_.empty() && server.run_id == run_id_ && IsSame(server);
+  hides_an_id_ = server.hides_an_id();
+  if (!same || hides_an_id_) ++versions_;
+  if (same) return;
+  run_id_ = server.run_id;
+  incarnation_ = server.NodeIncarnation();
+  promoted_ = server.was_promoted();
+  losses_.clear();
+  intact_since_ = now;
+}
+
+void NodeHistory::OnRecord(absl::Duration intact_for, std::string losses, bool unregistered,
+                           BootTime now) {
+  const BootTime since = now - intact_for;
+  if (!losses_.empty() && losses != losses_) ++versions_;
+  // Only an incarnation's first record can move the time back.
+  intact_since_ =
+      std::max(unverified_at_, losses_.empty() ? since : std::max(intact_since_, since));
+  losses_ = std::move(losses);
+  unregistered_ = unregistered;
+}
+
+}  // namespace holdfast::redis

@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The primaries and shards of a cluster, and which primary gets the requests for each hash slot. A
+// slot changes its node only after the previous one has responded to everything, which keeps the
+// requests for a key in order. It does no I/O.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "src/store/redis/cluster/node_state.h"
+#include "src/store/redis/cluster/shard.h"
+
+namespace holdfast::redis {
+
+// A shard's anchor is its slot of the lowest rank. Ranks are scattered, so that moving a range of n
+// slots changes the anchor about log n times. They are part of the stored format.
+constexpr int AnchorRank(int slot) { return (slot * 10125) % kHashSlots; }
+
+class ClusterTopology {
+ public:
+  struct Route {
+    NodeState* now = nullptr;   // null: no node has the slot
+    NodeState* next = nullptr;  // once `now` has responded to everything
+    BootTime redirected_at;     // when the slot's own server last named `next`
+    BootTime sought_since;      // no request for the slot has been carried out since
+  };
+
+  static std::string KeyOf(const NodePlace& place);
+
+  // ClusterStore creates both, as the bases of its ClusterNodes and ShardRegistries.
+  std::map<std::string, std::shared_ptr<NodeState>> nodes;  // by KeyOf()
+  // By anchor, which all daemons derive from the slot map. So a shard outlives a failover.
+  std::map<int, std::shared_ptr<Shard>> shards;
+
+  // Updates each node's slots, and returns each slot's primary; null if it has none. All primaries
+  // of the map are in `nodes`.
+  std::vector<NodeState*> AssignSlots(const SlotMap& map);
+  // A map names the slot's primary. Returns whether its route has to change.
+  bool Retarget(int slot, NodeState* primary, BootTime now);
+  // A server says that the slot is at `address`.
+  void Redirect(int slot, const RedisAddress& address, BootTime now);
+  // Removes and returns the nodes that are down and that no slot needs.
+  std::vector<std::shared_ptr<NodeState>> DropUnused();
+
+  Route& route(int slot) { return routes_[static_cast<size_t>(slot)]; }
+  const Route& route(int slot) const { return routes_[static_cast<size_t>(slot)]; }
+  std::vector<int> SlotsRoutedTo(const NodeState& node) const;
+  // The lowest of those; kNoSlot if there is none.
+  int FirstSlotOf(const NodeState& node) const;
+  // Of several addresses, the one that has slots. Null if there is none.
+  NodeState* WithId(const std::string& id) const;
+
+ private:
+  std::vector<Route> routes_ = std::vector<Route>(kHashSlots);
+};
+
+}  // namespace holdfast::redis
