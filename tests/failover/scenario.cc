@@ -300,6 +300,11 @@ void Scenario::ReassignSlots() {
   removed_shards_.insert(lost);
   servers_.Kill(servers_.PrimaryOf(lost));
   for (Server* replica : servers_.OthersOf(lost)) servers_.Kill(*replica);
+  // Then no daemon may be left that has used one of the lost slots.
+  if (world_.Chance(50)) {
+    AnyDaemon().Exit(/*cleanly=*/false);
+    StartDaemon();
+  }
   const auto assign = [this](size_t from, size_t to) {
     for (int slot = 0; slot < redis::kHashSlots; ++slot) {
       if (servers_.OwnerOf(slot) == from) servers_.OwnerOf(slot) = to;
