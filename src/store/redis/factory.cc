@@ -12,7 +12,7 @@ absl::StatusOr<std::unique_ptr<Store>> MakeRedisStore(RedisStoreOptions options,
   absl::StatusOr<redis::RedisUrl> url = redis::ParseRedisUrl(options.url);
   if (!url.ok()) return url.status();
   if (!url->seeds.empty()) {
-    // A key's own hash tag has to be the first.
+    // Redis uses the first hash tag of a key, which must be the lock's own.
     if (options.prefix.find('{') != std::string::npos) {
       return Fail(Reason::kInvalidField, "redis-prefix",
                   "a prefix cannot have a hash tag with redis+cluster://; remove the braces");

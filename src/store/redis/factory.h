@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A Store kept in one Redis server. What lies there is described in
-// key_layout.h and in the scripts; the rules for incarnations and grace are in
-// failover/recovery.h and open.lua.
+// Creates the store for a Redis URL: one primary, Sentinel or Cluster. protocol/key_layout.h
+// describes what it keeps in Redis, and failover/recovery.h how it survives a loss of data.
 //
 //   auto store = MakeRedisStore({.url = "redis://127.0.0.1", ...}, loop);
-//   if (!store.ok()) ...                       // the URL is wrong
+//   if (!store.ok()) ...                       // the URL is invalid
 //   (*store)->Start(&listener);                // kUp or kDown follows
 #pragma once
 
@@ -25,8 +24,8 @@
 
 namespace holdfast {
 
-// INVALID_ARGUMENT where the URL is wrong. The store runs on `loop`, which has to run once more
-// after the store's end, until its closed handles are gone.
+// Returns INVALID_ARGUMENT if the URL is wrong. The store runs on `loop`, which must run once more
+// after the store is destroyed, to close its handles.
 absl::StatusOr<std::unique_ptr<Store>> MakeRedisStore(RedisStoreOptions options, uv_loop_t* loop);
 
 }  // namespace holdfast

@@ -104,9 +104,9 @@ void ClusterNode::Apply(const ClusterRecovery::ToNode& effect) {
 }
 
 // The key's hold may be tracked by the feed of a node that had its slot before.
-void ClusterNode::OnHeard(const HeardNews& heard) {
+void ClusterNode::OnWatchEvent(const HeardNews& heard) {
   for (const auto& [key, other] : cluster_.topology().nodes) {
-    if (other.get() != this) Of(*other).feed().OnHeardElsewhere(heard);
+    if (other.get() != this) Of(*other).feed().OnEventElsewhere(heard);
   }
 }
 
@@ -212,12 +212,12 @@ void ClusterNode::SkipSlot(std::unique_ptr<Command> command) {
   command->names.erase(command->names.begin(),
                        command->names.begin() + static_cast<std::ptrdiff_t>(skipped));
   if (!command->names.empty()) return Send(std::move(command));
-  responder_.Answer(command->requests[0].id, std::move(command->page));
+  responder_.Respond(command->requests[0].id, std::move(command->page));
 }
 
 void ClusterNode::Refuse(const Command& command, const std::string& why) {
   for (const StoreRequest& request : command.requests) {
-    responder_.Answer(request.id, StoreFailure{StoreFailureKind::kRefused, false, why});
+    responder_.Respond(request.id, StoreFailure{StoreFailureKind::kRefused, false, why});
   }
 }
 
@@ -303,8 +303,8 @@ void ClusterNode::OpenSlot(int slot) {
 }
 
 void ClusterNode::SendOpenSlot(int slot) {
-  static_assert(call_arg::kMarker == 1 && slot_arg::kNodeWholeFor == 2 &&
-                slot_arg::kWholeFor == 3 && slot_arg::kLosses == 4 && slot_arg::kLostFor == 5 &&
+  static_assert(call_arg::kMarker == 1 && slot_arg::kNodeIntactFor == 2 &&
+                slot_arg::kIntactFor == 3 && slot_arg::kLosses == 4 && slot_arg::kLostFor == 5 &&
                 slot_arg::kSeen == 6 && slot_arg::kVouched == 7 && slot_arg::kToken == 8 &&
                 slot_arg::kMaxLease == 9);
   const ClusterRecovery::SlotPast past = PastOf(slot);
@@ -396,23 +396,23 @@ void ClusterNode::RenewAlone(StoreRequest renewal, bool asked) {
   if (!connection_.Call(
           {"EVAL", scripts_.renew_migrating_text(), "1", key, owner, hold_id, who, lease},
           answer)) {
-    responder_.AnswerUnreachable(id, false);
+    responder_.RespondUnreachable(id, false);
   }
 }
 
 void ClusterNode::OnRenewedAlone(StoreRequest renewal, bool asked, BootTime sent,
                                  const redisReply* reply) {
-  if (reply == nullptr) return responder_.AnswerUnreachable(renewal.id, true);
+  if (reply == nullptr) return responder_.RespondUnreachable(renewal.id, true);
   const SlotTrouble trouble = ReadSlotTrouble(TextOf(reply));
   if (trouble.kind == SlotTrouble::Kind::kMoving && !asked) {
     return cluster_.RenewAt(trouble.to, std::move(renewal));
   }
   if (trouble.kind == SlotTrouble::Kind::kElsewhere) return SendBehindOthers(std::move(renewal));
   if (IsError(reply)) {
-    return responder_.Answer(renewal.id, StoreFailure{StoreFailureKind::kRefused, false,
-                                                      trouble.kind == SlotTrouble::Kind::kNone
-                                                          ? std::string(TextOf(reply))
-                                                          : kMoves});
+    return responder_.Respond(renewal.id, StoreFailure{StoreFailureKind::kRefused, false,
+                                                       trouble.kind == SlotTrouble::Kind::kNone
+                                                           ? std::string(TextOf(reply))
+                                                           : kMoves});
   }
   const bool whole = reply->type == REDIS_REPLY_ARRAY && reply->elements == renewed_row::kCells;
   Result result = whole ? DecodeRenewal(absl::MakeConstSpan(reply->element, reply->elements))
@@ -421,7 +421,7 @@ void ClusterNode::OnRenewedAlone(StoreRequest renewal, bool asked, BootTime sent
   if (std::holds_alternative<HoldGone>(result))
     result = StoreFailure{StoreFailureKind::kRefused, false, kMoves};
   NoteChange(renewal, sent, result);
-  responder_.Answer(renewal.id, std::move(result));
+  responder_.Respond(renewal.id, std::move(result));
 }
 
 // The move is over, so it is an ordinary renewal again, for the slot's node.

@@ -49,7 +49,7 @@ class ClusterNode final : public NodeState,
   // The slot has come from another server, with wait queues that have entries of `daemon`.
   void TakeOverQueues(int slot, const std::string& daemon);
   // The result of a read that the watch feed had to make at another node.
-  void OnReadElsewhere(Result result) { responder_.Answer(kFeedRequestId, std::move(result)); }
+  void OnReadElsewhere(Result result) { responder_.Respond(kFeedRequestId, std::move(result)); }
 
   Connection& connection() { return connection_; }
   WatchFeed& feed() { return node_.feed(); }
@@ -67,7 +67,7 @@ class ClusterNode final : public NodeState,
   Pipeline::Verdict OnReply(std::unique_ptr<Command> command, const redisReply& reply) override;
   void NoteGrace(absl::Duration remaining, const std::string& why) override;
   void NoteChange(const StoreRequest& request, BootTime sent, const Result& result) override;
-  void OnHeard(const HeardNews& heard) override;
+  void OnWatchEvent(const HeardNews& heard) override;
   bool Serves(const KeyName& name) override;
 
   // SlotGate::Host

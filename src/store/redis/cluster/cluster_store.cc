@@ -16,7 +16,9 @@ namespace {
 constexpr absl::Duration kRouteTimeout = absl::Seconds(2);
 constexpr absl::Duration kRouteRetryPause = absl::Milliseconds(2);
 
-StoreFailure ForNow(std::string why) { return {StoreFailureKind::kRefused, false, std::move(why)}; }
+StoreFailure TemporaryFailure(std::string why) {
+  return {StoreFailureKind::kRefused, false, std::move(why)};
+}
 
 }  // namespace
 
@@ -248,7 +250,7 @@ void ClusterStore::Flush() {
     } else if (up_) {
       Dispatch(std::move(request));
     } else if (HasAnswer(request)) {
-      Answer(request.id, StoreFailure{StoreFailureKind::kUnreachable, false, why_down_});
+      Respond(request.id, StoreFailure{StoreFailureKind::kUnreachable, false, why_down_});
     }
   }
   flushing_.clear();
@@ -290,7 +292,7 @@ void ClusterStore::Seek(StoreRequest request) {
     return unrouted_.push_back(std::move(request));
   }
   if (HasAnswer(request)) {
-    Answer(request.id, ForNow("no server of the cluster has the key's hash slot"));
+    Respond(request.id, TemporaryFailure("no server of the cluster has the key's hash slot"));
   }
 }
 
@@ -312,7 +314,7 @@ void ClusterStore::RenewAt(const RedisAddress& address, StoreRequest renewal) {
     }
   }
   RefreshMapSoon();
-  Answer(renewal.id, ForNow("the new server of the key's hash slot is not known yet"));
+  Respond(renewal.id, TemporaryFailure("the new server of the key's hash slot is not known yet"));
 }
 
 // Lists one server after the other. The cursor names the server and holds its own cursor.
@@ -322,7 +324,7 @@ void ClusterStore::List(StoreRequest request) {
   const std::string key = space == std::string::npos ? "" : op.cursor.substr(0, space);
   const auto has_slots = [](const auto& node) { return node.second->slots > 0; };
   const auto at = std::find_if(topology_.nodes.lower_bound(key), topology_.nodes.end(), has_slots);
-  if (at == topology_.nodes.end()) return Answer(request.id, ListPage{});
+  if (at == topology_.nodes.end()) return Respond(request.id, ListPage{});
   op.cursor = at->first == key ? op.cursor.substr(space + 1) : "";
   lists_[request.id] = at->first;
   ClusterNode::Of(*at->second).Submit(std::move(request));
@@ -352,7 +354,7 @@ void ClusterStore::OnNodeReply(StoreReply reply) {
   if (failure != nullptr && failure->kind == StoreFailureKind::kUnreachable && up_) {
     failure->kind = StoreFailureKind::kRefused;
   }
-  Answer(reply.id, std::move(reply.result));
+  Respond(reply.id, std::move(reply.result));
 }
 
 void ClusterStore::OnNodeEvent(StoreEvent event) {
@@ -364,7 +366,7 @@ void ClusterStore::OnNodeEvent(StoreEvent event) {
   Emit(std::move(event));
 }
 
-void ClusterStore::Answer(uint64_t id, Result result) {
+void ClusterStore::Respond(uint64_t id, Result result) {
   if (id >= kFirstRepeatId) {
     for (const auto& [anchor, shard] : topology_.shards) {
       ShardRegistry::Of(*shard).OnRepeated(id, result);

@@ -50,7 +50,7 @@ class ClusterStore final : public Store {
   ClusterNode* UpNodeOf(int slot) const;
   std::vector<ClusterNode*> AllUp() const;
   // The slot map may be out of date.
-  void RefreshMapSoon() { map_keeper_.AskSoon(); }
+  void RefreshMapSoon() { map_keeper_.RefreshSoon(); }
   // Emits the first kUp, unless a node or a shard is still being tried.
   void ReportUpIfReady();
 
@@ -68,7 +68,7 @@ class ClusterStore final : public Store {
   void RenewAt(const RedisAddress& address, StoreRequest renewal);
   // See Recovery::Repeat.
   void Repeat(std::vector<StoreRequest> requests);
-  void Answer(uint64_t id, Result result);
+  void Respond(uint64_t id, Result result);
   void Emit(StoreEvent event);
 
  private:

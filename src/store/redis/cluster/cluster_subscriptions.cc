@@ -19,7 +19,7 @@ void ClusterSubscriptions::Subscribe(uint64_t id, const KeyName& name) {
   names_[slot].insert(name);
   ClusterNode* const node = cluster_.UpNodeOf(slot);
   // Without a server nothing can be released: once there is one, all waiters are woken.
-  if (node == nullptr) return cluster_.Answer(id, Subscribed{});
+  if (node == nullptr) return cluster_.Respond(id, Subscribed{});
   SendTo(*node, SubscribeOp{name}, {Purpose::Kind::kSubscribe, id});
 }
 
@@ -75,7 +75,7 @@ bool ClusterSubscriptions::AwaitsWatches(const ClusterNode* node) const {
 }
 
 void ClusterSubscriptions::OnMoved(int slot, ClusterNode* from, ClusterNode& to) {
-  // Repeating an exact watch makes the new server read its key. Nobody waits for the response.
+  // Repeating an exact watch makes the new server read its key. The response is ignored.
   for (auto watch = watches_.lower_bound({slot, {}});
        to.up && watch != watches_.end() && watch->first == slot; ++watch) {
     SendTo(to, watch->second, {Purpose::Kind::kWatch, 0});
@@ -106,7 +106,7 @@ bool ClusterSubscriptions::OnReply(const StoreReply& reply) {
   switch (purpose.kind) {
     case Purpose::Kind::kSubscribe:
       // A server that is gone comes back, or another has the slot then.
-      cluster_.Answer(purpose.id, done ? reply.result : Subscribed{});
+      cluster_.Respond(purpose.id, done ? reply.result : Subscribed{});
       break;
     case Purpose::Kind::kSubscribeAgain:
       if (done && IsWaitedFor(purpose.name)) {
@@ -117,9 +117,9 @@ bool ClusterSubscriptions::OnReply(const StoreReply& reply) {
       if (const auto* failure = std::get_if<StoreFailure>(&reply.result);
           failure != nullptr && failure->kind == StoreFailureKind::kRefused &&
           starting_.erase(purpose.id) > 0) {
-        cluster_.Answer(purpose.id, *failure);
+        cluster_.Respond(purpose.id, *failure);
       }
-      AnswerWatch(purpose.id);
+      RespondToWatch(purpose.id);
       break;
     case Purpose::Kind::kWatchAgain:
       if (done && !AwaitsWatches(purpose.node)) {
@@ -135,11 +135,11 @@ bool ClusterSubscriptions::OnReply(const StoreReply& reply) {
   return true;
 }
 
-void ClusterSubscriptions::AnswerWatch(uint64_t id) {
+void ClusterSubscriptions::RespondToWatch(uint64_t id) {
   const auto it = starting_.find(id);
   if (it == starting_.end() || --it->second > 0) return;
   starting_.erase(it);
-  cluster_.Answer(id, Subscribed{});
+  cluster_.Respond(id, Subscribed{});
 }
 
 void ClusterSubscriptions::Clear() {
@@ -147,11 +147,11 @@ void ClusterSubscriptions::Clear() {
   watches_.clear();
   for (auto& [own, purpose] : std::exchange(pending_, {})) {
     if (purpose.kind != Purpose::Kind::kSubscribe) continue;
-    cluster_.Answer(purpose.id,
-                    StoreFailure{StoreFailureKind::kUnreachable, false, "the server is down"});
+    cluster_.Respond(purpose.id,
+                     StoreFailure{StoreFailureKind::kUnreachable, false, "the server is down"});
   }
   for (const auto& [id, owed] : std::exchange(starting_, {})) {
-    cluster_.Answer(id, StoreFailure{StoreFailureKind::kUnreachable, false, "the server is down"});
+    cluster_.Respond(id, StoreFailure{StoreFailureKind::kUnreachable, false, "the server is down"});
   }
 }
 

@@ -58,7 +58,7 @@ class ClusterSubscriptions {
   bool AwaitsWatches(const ClusterNode* node) const;
   bool IsWaitedFor(const KeyName& name) const;
   void SendTo(ClusterNode& node, decltype(StoreRequest::op) op, Purpose purpose);
-  void AnswerWatch(uint64_t id);
+  void RespondToWatch(uint64_t id);
 
   const KeyLayout& layout_;
   ClusterStore& cluster_;

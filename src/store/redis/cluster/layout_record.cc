@@ -19,7 +19,7 @@ constexpr absl::Duration kMaxRewriteInterval = absl::Seconds(10);
 
 }  // namespace
 
-// The value is the record's lifetime in ms, a colon and the layout. Its expiry tells its age.
+// The value is the record's lifetime in ms, a colon and the layout. Its expiry gives its age.
 void LayoutRecord::Read(const std::function<void(const Layout&)>& on_layout,
                         std::function<void()> done) {
   const auto pending = std::make_shared<int>(1);

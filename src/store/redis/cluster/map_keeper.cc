@@ -49,7 +49,7 @@ void MapKeeper::Stop() {
   connection_.Stop();
 }
 
-void MapKeeper::AskSoon() {
+void MapKeeper::RefreshSoon() {
   if (std::exchange(soon_, true)) return;
   if (connection_.connected()) timer_.Start(kSoon);
 }
@@ -66,7 +66,7 @@ void MapKeeper::Ask() {
   timer_.Start(kMapRefreshInterval);
   connection_.Call({"CLUSTER", "INFO"}, [this](const redisReply* reply) {
     const absl::string_view info = TextOf(reply);
-    is_whole_ = ValueOf(info, "cluster_state") == "ok";
+    cluster_is_ok_ = ValueOf(info, "cluster_state") == "ok";
     if (!absl::SimpleAtoi(ValueOf(info, "cluster_current_epoch"), &epoch_)) epoch_ = 0;
   });
   connection_.Call({"CLUSTER", "SLOTS"}, [this](const redisReply* reply) {
@@ -82,8 +82,8 @@ void MapKeeper::OnSlots(const redisReply& reply) {
   if (!ParseSlotMap(reply, {server.host, server.port}, &map)) {
     return connection_.Break(absl::StrCat("cannot parse the slot map of ", server.Describe()));
   }
-  // What a server says that the others have left behind was true once. If all say so, the cluster
-  // is another.
+  // A lower epoch comes from a server that is out of date. If all servers report one, the cluster
+  // has been replaced.
   const bool is_old = epoch_ < known_epoch_ && failures_ < servers_.size();
   if (is_old || map.ranges.empty()) {
     return connection_.Break(
@@ -91,13 +91,13 @@ void MapKeeper::OnSlots(const redisReply& reply) {
   }
   known_epoch_ = epoch_;
   LearnServers(map);
-  if (is_whole_) {
+  if (cluster_is_ok_) {
     failures_ = 0;
     connection_.Healthy();
   }
   on_map_(map);
-  // Another one may know of a new primary.
-  if (!is_whole_) connection_.Break("the store's cluster is down");
+  // Another server may know of a new primary.
+  if (!cluster_is_ok_) connection_.Break("the store's cluster is down");
 }
 
 void MapKeeper::LearnServers(const SlotMap& map) {
@@ -111,7 +111,7 @@ void MapKeeper::LearnServers(const SlotMap& map) {
   if (known == servers_) return;
   servers_ = std::move(known);
   const auto at = std::find(servers_.begin(), servers_.end(), asked);
-  // The next turn goes to the server after this one.
+  // The next attempt goes to the server after this one.
   first_ = static_cast<size_t>(at - servers_.begin()) - connection_.turn();
 }
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Knows which server of a cluster has which hash slots: asks one of them each second, and at once
-// when somebody finds that it has changed. Where one does not answer, or says that it has lost the
-// others, the next one is asked.
+// Keeps the cluster's slot map up to date. It reads the map from one server every second, and
+// sooner on request. If that server does not respond or reports the cluster as down, it asks the
+// next one.
 //
 // Everything happens on the loop's thread.
 #pragma once
@@ -21,18 +21,18 @@ namespace holdfast::redis {
 class MapKeeper final : private Connection::Owner {
  public:
   using OnMap = std::function<void(const SlotMap&)>;
-  // No server answers; `why` is the last one's.
+  // No server responds. `why` is the last one's error.
   using OnNone = std::function<void(const std::string& why)>;
 
-  // `url` has seeds. The rest of `options` is how to connect to one of them; `clock` outlives it.
+  // `url` has seeds, and `options` are the settings for connecting to one. `clock` outlives it.
   MapKeeper(const RedisUrl& url, Connection::Options options, uv_loop_t* loop, const Clock& clock,
             OnMap on_map, OnNone on_none);
 
   absl::Status Start() { return connection_.Start(); }
   void Stop();
 
-  // The map may be wrong. Asks a little later, once, however often this is called.
-  void AskSoon();
+  // The map may be out of date. Reads it once in a moment, however often this is called.
+  void RefreshSoon();
 
  private:
   Connection::Options OptionsOf(Connection::Options options);
@@ -46,13 +46,13 @@ class MapKeeper final : private Connection::Owner {
   const OnMap on_map_;
   const OnNone on_none_;
   std::vector<RedisAddress> servers_;  // to ask
-  size_t first_ = 0;                   // of them
-  size_t failures_ = 0;                // one after the other
+  size_t first_ = 0;                   // the index of the one for turn 0
+  size_t failures_ = 0;                // consecutive ones
   Connection connection_;
   UvTimer timer_;
   bool soon_ = false;
-  // As the server says that is being asked, and of the map that is known.
-  bool is_whole_ = false;
+  // The cluster's state and epoch according to the current server, and the epoch of the last map.
+  bool cluster_is_ok_ = false;
   uint64_t epoch_ = 0;
   uint64_t known_epoch_ = 0;
 };

@@ -172,7 +172,7 @@ void NodeMonitor::OnRecord(const redisReply& reply, const Then& then) {
   const bool slot_gone = ReadSlotTrouble(TextOf(&reply)).kind != SlotTrouble::Kind::kNone;
   if (HasCells(reply, met_row::kShape)) {
     record_read_at_ = clock_.Now();
-    state_.history.OnRecord(absl::Milliseconds(reply.element[met_row::kWholeFor]->integer),
+    state_.history.OnRecord(absl::Milliseconds(reply.element[met_row::kIntactFor]->integer),
                             std::string(TextOf(reply.element[met_row::kLosses])),
                             reply.element[met_row::kUnregistered]->integer != 0, *record_read_at_);
     max_lease_ = absl::Milliseconds(reply.element[met_row::kMaxLease]->integer);

@@ -64,7 +64,7 @@ class Shard {
   struct Check {
     std::string digest;
     bool trusted;
-    bool in_order;  // it tells the server something new, so no later call may overtake it
+    bool in_order;  // it has new facts for the server, so no later call may overtake it
   };
   // Nullopt while the marker is not open.
   std::optional<Check> NextCheck();

@@ -67,7 +67,7 @@ void ShardRegistry::OnConnected() {
   handshake_.Begin([this] { OpenMarker([] {}); });
 }
 
-void ShardRegistry::AskWho() {
+void ShardRegistry::Reidentify() {
   DropProof();
   handshake_.Repeat([this] {
     OpenMarker([this] {
@@ -127,8 +127,8 @@ void ShardRegistry::Apply(Recovery::Effect& effect) {
   }
 }
 
-Pipeline::Verdict ShardRegistry::OnAnswer(std::unique_ptr<Command> command,
-                                          const redisReply& reply) {
+Pipeline::Verdict ShardRegistry::OnResponse(std::unique_ptr<Command> command,
+                                            const redisReply& reply) {
   if (!IsError(&reply)) return driver_.OnEntryWritten(reply, command->sent);
   OnError(reply);
   return {};

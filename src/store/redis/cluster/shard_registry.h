@@ -59,9 +59,9 @@ class ShardRegistry final : public Shard, private Connection::Owner, private Pip
               RespWriter* out) override {
     driver_.EncodeEntry(head, script, out);
   }
-  Pipeline::Verdict OnAnswer(std::unique_ptr<Command> command, const redisReply& reply) override;
+  Pipeline::Verdict OnResponse(std::unique_ptr<Command> command, const redisReply& reply) override;
   void OnLost(std::unique_ptr<Command> /*command*/, bool /*maybe_applied*/) override {}
-  void AskWho() override;
+  void Reidentify() override;
   void GiveUp(const std::string& why) override { connection_.Break(why); }
 
   ClusterStore& cluster_;

@@ -10,7 +10,7 @@ namespace {
 // Between two attempts. Most slots are moved within milliseconds, as they have few keys.
 constexpr absl::Duration kFirstPause = absl::Milliseconds(2);
 constexpr absl::Duration kLongestPause = absl::Milliseconds(50);
-// So long a caller who does not wait for the key waits for its slot. Most failovers take longer.
+// How long a call waits for its slot. Most failovers take longer.
 constexpr absl::Duration kGateTimeout = absl::Seconds(2);
 
 }  // namespace
@@ -24,11 +24,11 @@ SlotGate::Slot& SlotGate::At(int number) {
 void SlotGate::Send(std::unique_ptr<Command> command) {
   const int number = command->slot;
   Slot& slot = At(number);
-  // Who only looks needs no marker.
+  // An inspection needs no marker.
   const bool ready = !slot.marker.empty() || command->script == Script::kInspect;
   if (ready && slot.flows()) return Carry(slot, std::move(command));
   slot.waiting.push_back(std::move(command));
-  GoOn(number);
+  Advance(number);
 }
 
 void SlotGate::Carry(Slot& slot, std::unique_ptr<Command> command) {
@@ -40,12 +40,12 @@ void SlotGate::Done(int number) {
   Slot& slot = At(number);
   --slot.in_flight;
   slot.pause = absl::ZeroDuration();
-  GoOn(number);
+  Advance(number);
 }
 
 void SlotGate::NotDone(std::unique_ptr<Command> command, Why why) {
   const int number = command->slot;
-  command->Leave();  // it keeps nobody else waiting
+  command->Leave();  // so that it does not hold up other slots' calls
   At(number).refused.push_back(std::move(command));
   NotDone(number, why);
 }
@@ -53,7 +53,7 @@ void SlotGate::NotDone(std::unique_ptr<Command> command, Why why) {
 void SlotGate::NotDone(int number, Why why) {
   --At(number).in_flight;
   Note(number, why);
-  GoOn(number);
+  Advance(number);
 }
 
 void SlotGate::Note(int number, Why why) {
@@ -81,14 +81,14 @@ void SlotGate::Opened(int number, std::string marker) {
   Slot& slot = At(number);
   slot.opening = false;
   slot.marker = std::move(marker);
-  GoOn(number);
+  Advance(number);
 }
 
 void SlotGate::NotOpened(int number, Why why) {
   Slot& slot = At(number);
   slot.opening = false;
   Note(number, why);
-  GoOn(number);
+  Advance(number);
 }
 
 SlotGate::Commands SlotGate::TakeWaiting(int number) {
@@ -117,7 +117,7 @@ SlotGate::Commands SlotGate::TakeAll(Slot& slot) {
   return all;
 }
 
-void SlotGate::GoOn(int number) {
+void SlotGate::Advance(int number) {
   Slot& slot = At(number);
   if (slot.in_flight > 0 || slot.opening) return;
   if (slot.elsewhere) {
@@ -139,7 +139,7 @@ void SlotGate::GoOn(int number) {
 
 void SlotGate::Leave(int number) {
   At(number).elsewhere = true;
-  GoOn(number);
+  Advance(number);
 }
 
 void SlotGate::CloseAll() {
@@ -178,7 +178,7 @@ void SlotGate::OnTimer() {
     if (slot.in_flight == 0 && now - slot.pauses_since > kGateTimeout) {
       host_.GiveUp(TakeAll(slot), why);
     }
-    GoOn(number);
+    Advance(number);
   }
   if (!pausing_.empty() && !timer_.active()) timer_.Start(kFirstPause);
 }

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The script calls to one server of a cluster, slot by slot. A call goes on at once where its
-// slot's marker is known. Else those of the slot wait: until it has been opened, until it has come
-// to the other server while it is moved, or until all that are in flight are answered, so that they
-// go on to the server that has it now in the order in which they were sent.
+// Orders the script calls to one server of a cluster, slot by slot. A call is sent at once if its
+// slot's marker is known. Otherwise the slot's calls wait: until its marker is opened, until its
+// migration is over, or, if it has moved, until those in flight have their responses. They then go
+// to the slot's new server in their original order.
 //
 // Everything happens on the loop's thread.
 #pragma once
@@ -26,55 +26,55 @@ namespace holdfast::redis {
 class SlotGate {
  public:
   using Commands = std::vector<std::unique_ptr<Command>>;
-  // Why a call was not carried out: the marker is another one, the slot is being moved, the cluster
-  // is down, or the slot is elsewhere.
+  // Why a call was not carried out: the marker differs, the slot is being moved, the cluster is
+  // down, or the slot is at another server.
   enum class Why { kMarker, kMoving, kDown, kElsewhere };
 
   class Host {
    public:
     virtual ~Host() = default;
-    // The call goes out. Its answer is told by Done() or NotDone(), unless Clear() comes first.
+    // Sends the call. Done() or NotDone() follows, unless Clear() comes first.
     virtual void Carry(std::unique_ptr<Command> command) = 0;
-    // Looks at the slot's marker. Opened() follows, or NotOpened(), unless Clear() comes first.
+    // Opens the slot's marker. Opened() or NotOpened() follows, unless Clear() comes first.
     virtual void OpenSlot(int slot) = 0;
-    // The slot is at another server, and so is the turn of these.
+    // The slot is at another server, which has to get these calls.
     virtual void HandOver(int slot, Commands commands) = 0;
-    // The slot has been on the move, or the cluster down, for too long.
+    // The slot has been migrating, or the cluster down, for too long.
     virtual void GiveUp(Commands commands, Why why) = 0;
   };
 
   SlotGate(const KeyLayout& layout, uv_loop_t* loop, const Clock& clock, Host* host)
       : layout_(layout), clock_(clock), host_(*host), timer_(loop, [this] { OnTimer(); }) {}
 
-  // `command` says its slot.
+  // `command->slot` is set.
   void Send(std::unique_ptr<Command> command);
 
-  // Of one in flight: it was carried out, or not.
+  // The outcome of a call in flight.
   void Done(int slot);
   void NotDone(std::unique_ptr<Command> command, Why why);
-  void NotDone(int slot, Why why);  // and is to be forgotten
+  void NotDone(int slot, Why why);  // the call is not repeated
 
-  // Before anybody asks for it.
+  // Opens the slot before a call needs it.
   void Open(int slot);
   void Opened(int slot, std::string marker);
   void NotOpened(int slot, Why why);
-  // Those that wait for the slot to be opened.
+  // Removes the renewals that wait for the slot to be opened.
   Commands TakeRenewals(int slot);
-  // With another reason, which is for the host to tell them.
+  // Opening has failed for another reason. Removes all calls, which the host has to fail.
   Commands TakeWaiting(int slot);
 
-  // The slot is at another server. HandOver() follows, from within this call where nothing is in
+  // The slot is at another server. HandOver() follows, from within this call if nothing is in
   // flight.
   void Leave(int slot);
-  // The markers are to be looked at anew.
+  // The markers have to be opened again before their next use.
   void CloseAll();
   void Close(int slot);
 
-  // The connection is over. Answers what never went out.
+  // The connection has ended. Returns the calls that were waiting.
   Commands Clear();
 
   bool IsMoving(int slot) const;
-  // Of a slot that a call is about.
+  // Only for a slot that has had a call.
   const std::string& MarkerOf(int slot) const { return slots_.at(slot)->marker; }
   const KeyLayout& LayoutOf(int slot) const { return slots_.at(slot)->layout; }
 
@@ -84,7 +84,7 @@ class SlotGate {
     const KeyLayout layout;
     std::string marker;  // empty: not known
     bool opening = false;
-    std::optional<Why> pauses;  // kMoving or kDown: it is asked again later
+    std::optional<Why> pauses;  // kMoving or kDown: the calls are retried later
     bool elsewhere = false;
     size_t in_flight = 0;
     Commands refused;  // were in flight and not carried out
@@ -101,8 +101,8 @@ class SlotGate {
   Slot& At(int slot);
   void Carry(Slot& slot, std::unique_ptr<Command> command);
   void Note(int number, Why why);
-  // What comes next for a slot of which nothing is in flight.
-  void GoOn(int number);
+  // Takes the slot's next step, once it has nothing in flight.
+  void Advance(int number);
   Commands TakeAll(Slot& slot);
   void OnTimer();
 

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What this daemon remembers of each hash slot: its marker, and whether it has moved since, so that
-// it knows whether something of it may have been lost. Pure but for the clock that it is given.
+// What this daemon remembers of each hash slot: its marker, and whether it has moved since it was
+// opened. From that it knows whether the slot may have lost data. It is part of ClusterRecovery's
+// state, and does no I/O.
 #pragma once
 
 #include <cstdint>
@@ -34,15 +35,15 @@ class SlotHistory {
   SlotMove& move(int slot) { return uses_[static_cast<size_t>(slot)].move; }
   const SlotMove& move(int slot) const { return uses_[static_cast<size_t>(slot)].move; }
 
-  // The slot is open, with this marker. Answers whether holds have to be put back that this daemon
-  // knows: the data may lack them, and nobody has been told so since it last answered.
+  // The slot was opened with this marker. Returns whether the engine has to reclaim its holds: the
+  // data may lack them, and no loss was reported since the slot's last response.
   bool Opened(int slot, const std::string& marker, bool in_grace);
-  // The same for all slots of a server.
+  // A loss was reported for all slots of a server.
   void NoteForgotten() { ++forgettings_; }
 
-  // A call about the slot was carried out: it was in use, and its marker there.
+  // A call found the slot's marker as it expected.
   void NoteAnswer(int slot);
-  // Since the last of these; nullopt: there was none.
+  // The time since the last NoteAnswer(); nullopt if there was none.
   std::optional<absl::Duration> SeenFor(int slot) const;
 
   // A server reports the greatest --max-lease among the daemons. A smaller value replaces a greater
@@ -62,7 +63,7 @@ class SlotHistory {
   absl::Duration max_lease_;
   BootTime max_lease_seen_;
   std::vector<Use> uses_;     // by slot
-  uint32_t forgettings_ = 0;  // how often holds had to be put back
+  uint32_t forgettings_ = 0;  // how many losses were reported
 };
 
 }  // namespace holdfast::redis

@@ -107,7 +107,7 @@ SlotTrouble ReadSlotTrouble(absl::string_view error) {
   using Kind = SlotTrouble::Kind;
   if (absl::StartsWith(error, "MOVED ")) return {Kind::kElsewhere, AddressOf(error.substr(6))};
   if (absl::StartsWith(error, "ASK ")) return {Kind::kMoving, AddressOf(error.substr(4))};
-  // The second is what a script meets; ours meet it before they do anything (lib/state.lua).
+  // The second is the error inside a script. Ours get it before they write (lib/state.lua).
   if (absl::StartsWith(error, "TRYAGAIN ") || absl::StrContains(error, "access a non local key")) {
     return {Kind::kMoving, {}};
   }

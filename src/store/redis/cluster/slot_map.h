@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the servers of a cluster say about hash slots: the whole map, and why one does not carry out
-// a call. Pure.
+// Parses what the servers of a cluster report about hash slots: the slot map, migrations, and
+// redirections. It does no I/O.
 #pragma once
 
 #include <string>
@@ -28,11 +28,11 @@ struct SlotMap {
     NodePlace primary;
   };
   std::vector<Range> ranges;
-  std::vector<RedisAddress> replicas;  // who can be asked, too
+  std::vector<RedisAddress> replicas;  // they can be asked for the map too
 };
 
-// The answer to CLUSTER SLOTS; false where it is none. A server that does not know by which address
-// it is reached is at `asked`.
+// Parses the response to CLUSTER SLOTS; false if it is malformed. A server that does not know its
+// own host is at that of `asked`.
 bool ParseSlotMap(const redisReply& reply, const RedisAddress& asked, SlotMap* map);
 
 // A slot that a node has opened for a migration, and not closed yet.
@@ -46,13 +46,13 @@ struct Migration {
 // The open slots of the node that sent this response to CLUSTER NODES.
 std::vector<Migration> ParseMigrations(absl::string_view nodes);
 
-// Why a call was not carried out at all.
+// Why a cluster's node did not run a call.
 struct SlotTrouble {
   enum class Kind {
-    kNone,       // it was, or the reason is another
+    kNone,       // it did, or for another reason
     kElsewhere,  // the slot is at `to`
-    kMoving,     // the slot is being moved, and not all that the call needs is here; maybe at `to`
-    kDown,       // no server has the slot, or this one has lost the others
+    kMoving,     // the slot is migrating, and some of the call's keys are missing; maybe at `to`
+    kDown,       // no server has the slot, or this one is partitioned from the others
   };
   Kind kind = Kind::kNone;
   RedisAddress to;

@@ -117,10 +117,11 @@ absl::StatusOr<std::vector<absl::Duration>> AskForMaxLeases(ProbeConnection& con
   Fields entries;
   AddPairs(*reply, &entries);
   std::vector<absl::Duration> leases;
-  for (const auto& [life, value] : entries.values) {
-    const int64_t lease_ms = NumberIn(life.substr(life.rfind(':') + 1));
+  for (const auto& [instance, value] : entries.values) {
+    const int64_t lease_ms = NumberIn(instance.substr(instance.rfind(':') + 1));
     const bool may_hold = NumberIn(value.substr(0, value.find(' '))) > server_now_ms;
-    if (absl::StrContains(life, ':') && may_hold) leases.push_back(absl::Milliseconds(lease_ms));
+    if (absl::StrContains(instance, ':') && may_hold)
+      leases.push_back(absl::Milliseconds(lease_ms));
   }
   return leases;
 }

@@ -47,7 +47,7 @@ inline bool HidesFailovers(const Fields& info) {
   return info.Number("connected_slaves") > 0 && info.Text("master_replid").empty();
 }
 
-// A failed StatusOr says why the server did not answer that question.
+// A failed StatusOr says why the server did not report that fact.
 struct ServerFacts {
   std::string address;
   absl::Status connection;  // if it failed, nothing else is set

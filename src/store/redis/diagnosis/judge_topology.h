@@ -9,7 +9,7 @@
 
 namespace holdfast::redis {
 
-// Of a primary that has answered INFO: its replicas, and its exposure to split-brain.
+// Of a primary that has responded to INFO: its replicas, and its exposure to split-brain.
 void JudgeReplication(const ServerFacts& server, const DiagnosisSettings& settings,
                       Findings* findings);
 

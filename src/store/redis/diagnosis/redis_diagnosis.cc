@@ -71,7 +71,7 @@ std::vector<Primary> PrimariesOfSlots(const ProbeReply& slots, const RedisUrl& s
   return primaries;
 }
 
-// Asks the first seed that answers for the primaries and the cluster's `state`.
+// Asks the first seed that responds for the primaries and the cluster's `state`.
 std::vector<Primary> AskSeeds(const RedisUrl& url, const ProbeTimer& timer,
                               absl::StatusOr<Fields>* state, Findings* findings) {
   Findings failures;

@@ -10,14 +10,14 @@
 namespace holdfast::redis {
 namespace {
 
-// Ms. The server does nothing else for this connection meanwhile.
-constexpr absl::string_view kPatience = "500";
-// If the replicas lag, each of these takes that long in turn.
+// The server runs no other command of this connection meanwhile.
+constexpr absl::string_view kWaitTimeoutMs = "500";
+// If the replicas lag, each of these takes the whole timeout, one after the other.
 constexpr size_t kMaxWaitsInFlight = 8;
 // While a server that hides its failovers has no replica.
 constexpr absl::Duration kRecountInterval = absl::Seconds(1);
 
-bool Wins(const decltype(StoreReply::result)& result) {
+bool IsGrantOrRenewal(const decltype(StoreReply::result)& result) {
   return std::holds_alternative<Granted>(result) || std::holds_alternative<Renewed>(result);
 }
 
@@ -57,7 +57,7 @@ void Acknowledgements::Ask() {
       OnWaited(*reply, required);
       Ask();
     };
-    if (connection_.Call({"WAIT", std::to_string(required), kPatience}, on_reply))
+    if (connection_.Call({"WAIT", std::to_string(required), kWaitTimeoutMs}, on_reply))
       ++waits_in_flight_;
   }
   if (hides_failover_ && (waits() || clock_.Now() >= counted_at_ + kRecountInterval)) {
@@ -68,14 +68,14 @@ void Acknowledgements::Ask() {
   }
   if (repl_id_.empty()) return;
   connection_.Call({"INFO", "replication"}, [this](const redisReply* reply) {
-    if (reply != nullptr) OnSaidWho(*reply);
+    if (reply != nullptr) OnIdentity(*reply);
   });
 }
 
 bool Acknowledgements::Hold(uint64_t id, const decltype(StoreReply::result)& result) {
-  if (!waits() || !Wins(result)) return false;
+  if (!waits() || !IsGrantOrRenewal(result)) return false;
   held_.emplace_back(id, result);
-  if (owed_) {  // it was not sent by a turn of the loop
+  if (owed_) {  // it was not sent at the end of a loop iteration
     Ask();
     connection_.Flush();
   }
@@ -94,12 +94,12 @@ void Acknowledgements::OnWaited(const redisReply& reply, size_t required) {
       if (has_offsets && std::holds_alternative<Renewed>(result)) {
         held_.emplace_back(id, std::move(result));
       } else {
-        tell_(id, Shortfall(required));
+        deliver_(id, Shortfall(required));
       }
     }
     owed_ = owed_ || !held_.empty() || !unreplicated_.empty();
   } else if (repl_id_.empty() && !hides_failover_) {
-    TellAll();
+    DeliverAll();
   }
 }
 
@@ -124,7 +124,7 @@ void Acknowledgements::AwaitOffset(const ServerInfo& server) {
     unreplicated_.pop_front();
     for (auto& [id, result] : renewals) {
       if (!replicated) result = Shortfall(required());
-      tell_(id, std::move(result));
+      deliver_(id, std::move(result));
     }
   }
 }
@@ -137,16 +137,16 @@ void Acknowledgements::OnCounted(const redisReply& reply) {
   ParseInfo(TextOf(&reply), &server);
   if (acknowledged_ >= most_reported_) replica_may_lag_ = false;
   NoteReported(server.connected_replicas);
-  if (std::exchange(acknowledged_, 0) >= required()) return TellAll();
+  if (std::exchange(acknowledged_, 0) >= required()) return DeliverAll();
   Fail({StoreFailureKind::kRefused, true, "the server's replicas have changed"});
 }
 
-void Acknowledgements::OnSaidWho(const redisReply& reply) {
-  if (repl_id_.empty()) return TellAll();  // its last replica has left since
+void Acknowledgements::OnIdentity(const redisReply& reply) {
+  if (repl_id_.empty()) return DeliverAll();  // its last replica has left since
   ServerInfo server;
   ParseInfo(TextOf(&reply), &server);
   if (server.repl_id == repl_id_ && server.role == kPrimaryRole) {
-    return lagging_ ? AwaitOffset(server) : TellAll();
+    return lagging_ ? AwaitOffset(server) : DeliverAll();
   }
   connection_.Break("the server's role changed during the request");
 }
@@ -160,12 +160,12 @@ Acknowledgements::Results Acknowledgements::TakeAll() {
   return all;
 }
 
-void Acknowledgements::TellAll() {
-  for (auto& [id, result] : TakeAll()) tell_(id, std::move(result));
+void Acknowledgements::DeliverAll() {
+  for (auto& [id, result] : TakeAll()) deliver_(id, std::move(result));
 }
 
 void Acknowledgements::Fail(const StoreFailure& why) {
-  for (const auto& [id, result] : TakeAll()) tell_(id, why);
+  for (const auto& [id, result] : TakeAll()) deliver_(id, why);
 }
 
 }  // namespace holdfast::redis

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Grants and renewals that count only once enough replicas have them (--replication=acked:N), and
-// once the server has said that it is still the primary that it was: it keeps the connections of
-// its clients when it is made a replica, and a primary again with other data. Their answers wait
-// here for those of a WAIT and an INFO behind the calls that wrote: one of each for all that a turn
-// of the loop has sent. What came before such an answer is covered by it, since a server answers in
-// order.
+// Delays grants and renewals until the server has confirmed them. Enough replicas must have them
+// (--replication=acked:N), and the server must still be the same primary: it keeps its connections
+// when it is made a replica, and then a primary again with other data. So a WAIT and an INFO follow
+// the writes of each loop iteration. A server responds in order, so their responses cover all
+// earlier ones.
 //
 // WAIT blocks the connection, so it is short. If it times out, grants fail. Renewals go on waiting
 // until INFO shows that the replicas have reached their offset.
@@ -32,37 +31,40 @@ namespace holdfast::redis {
 
 class Acknowledgements {
  public:
-  using Tell = std::function<void(uint64_t id, decltype(StoreReply::result) result)>;
+  using Deliver = std::function<void(uint64_t id, decltype(StoreReply::result) result)>;
 
   // `replicas`: how many must have it. `connection` and `clock` outlive it.
   Acknowledgements(size_t replicas, Connection* connection, const Clock& clock, LogFunction log,
-                   Tell tell)
+                   Deliver deliver)
       : configured_(replicas),
         connection_(*connection),
         clock_(clock),
         log_(std::move(log)),
-        tell_(std::move(tell)) {}
+        deliver_(std::move(deliver)) {}
 
   // After each handshake. `wait_error`: the server's response to WAIT, if that was an error.
   void OnServer(const ServerInfo& server, const std::string& wait_error);
 
-  // The server's data has this replication id as long as it stays the primary. Empty: it has no
-  // replicas, so nobody asks.
+  // The server's replication id for as long as it stays the primary. Empty: it has no replicas, so
+  // it is not checked.
   void ExpectSame(std::string repl_id) {
-    owed_ = owed_ || (repl_id_.empty() && !repl_id.empty());  // for what is on its way
+    owed_ = owed_ || (repl_id_.empty() && !repl_id.empty());  // for the writes in flight
     repl_id_ = std::move(repl_id);
   }
 
   // A call that writes was appended to the connection's output.
   void NoteWrite() { owed_ = waits() || hides_failover_; }
-  // Appends the questions for what was written since the last ones. Before the output is flushed.
+  // Appends the WAIT and INFO for the writes since the last ones. Called before the output is
+  // flushed.
   void Ask();
-  // Whether the answer waits; then `tell` gets it, or a refusal in its place.
+  // Returns whether the result has to wait. `deliver` then gets it later, or a refusal in its
+  // place.
   bool Hold(uint64_t id, const decltype(StoreReply::result)& result);
-  // Nobody will say any more what became of those that wait.
+  // Fails all results that wait, because they can no longer be confirmed.
   void Fail(const StoreFailure& why);
 
-  // Of a server that hides its failovers: a replica that it once reported may lack a grant.
+  // For a server that hides its failovers: whether a replica that it once reported may lack a
+  // grant.
   bool replica_may_lag() const { return replica_may_lag_; }
 
  private:
@@ -78,17 +80,17 @@ class Acknowledgements {
   void NoteReported(size_t replicas);
   void OnCounted(const redisReply& reply);
   void OnWaited(const redisReply& reply, size_t required);
-  void OnSaidWho(const redisReply& reply);
+  void OnIdentity(const redisReply& reply);
   void AwaitOffset(const ServerInfo& server);
   StoreFailure Shortfall(size_t required) const;
   Results TakeAll();
-  void TellAll();
+  void DeliverAll();
 
   const size_t configured_;
   Connection& connection_;
   const Clock& clock_;
   const LogFunction log_;
-  const Tell tell_;
+  const Deliver deliver_;
   std::string repl_id_;
   bool hides_failover_ = false;
   size_t reported_ = 0;  // replicas of a server that hides its failovers
@@ -99,7 +101,7 @@ class Acknowledgements {
   size_t acknowledged_ = 0;  // by the last WAIT
   BootTime counted_at_;
   std::string wait_error_;
-  bool owed_ = false;  // something was written since the last question
+  bool owed_ = false;  // there are writes that no WAIT or INFO covers yet
   Results held_;
   std::deque<Unreplicated> unreplicated_;
 };

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Notices jumps of the server's wall clock, by which Redis expires keys,
-// against this machine's boot clock. A forward jump ends leases early, a
-// backward one lets the dead hold on.
+// Detects jumps of the server's wall clock, by which Redis expires keys, against this machine's
+// boot clock. A forward jump ends leases early. A backward jump prolongs those of dead holders.
 #pragma once
 
 #include <cstdint>
@@ -15,18 +14,18 @@ namespace holdfast::redis {
 
 class ClockWatch {
  public:
-  // The server read `server_ms` (its wall clock, ms since 1970) at some time between `sent` and
-  // `received`. Answers by how much its clock has jumped since the answers before, if by more than
-  // 200 ms beyond what the round trip leaves open; slow drift is followed in silence.
+  // The server read `server_ms` (ms since 1970) between `sent` and `received`. Returns how far its
+  // clock has jumped since the previous observation, if that exceeds the round trip's uncertainty
+  // by 200 ms. Slow drift is followed and not reported.
   std::optional<absl::Duration> Observe(int64_t server_ms, BootTime sent, BootTime received);
 
-  // What the server's clock says at that time, by the answers so far; nothing: there were none.
+  // The server's clock at that time; nullopt before the first observation.
   std::optional<int64_t> Expect(BootTime now) const {
     if (!known_) return std::nullopt;
     return (now.nanos() + offset_ns_) / 1'000'000;
   }
 
-  // Another server answers from now on.
+  // Another server responds from now on.
   void Reset() { known_ = false; }
 
  private:

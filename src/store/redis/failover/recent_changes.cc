@@ -6,8 +6,8 @@
 namespace holdfast::redis {
 namespace {
 
-// Replicas are a moment behind. While there is no primary nothing changes, so how long that takes
-// does not matter.
+// Replicas are only a moment behind. Nothing changes while there is no primary, so the length of a
+// failover does not matter.
 constexpr absl::Duration kRecent = absl::Seconds(20);
 constexpr size_t kMostEnds = 20'000;
 constexpr size_t kMostUndos = 1'000;
@@ -35,31 +35,31 @@ void RecentChanges::Note(const StoreRequest& request, const decltype(StoreReply:
     }
   } else if (const auto* granted = std::get_if<Granted>(&result)) {
     const auto& op = std::get<AcquireOp>(request.op);
-    undos_.erase(op.op_id);  // the undo would now end a hold that somebody relies on
+    undos_.erase(op.op_id);  // the undo would now end a hold that a client relies on
     if (!op.hold.session.empty()) return;
     Lease lease{op, sent + granted->lease_remaining, sent};
-    lease.take.hold.hold_id = granted->hold_id;
-    lease.take.mode = granted->mode;
+    lease.acquire.hold.hold_id = granted->hold_id;
+    lease.acquire.mode = granted->mode;
     lease.granted = sent - std::min(granted->held_for, sent - BootTime());
-    lease.take.operation = operation::Reclaim{granted->token, granted->hold_count};
+    lease.acquire.operation = operation::Reclaim{granted->token, granted->hold_count};
     NoteLease(std::move(lease));
   } else if (const auto* renewed = std::get_if<Renewed>(&result)) {
     const auto& op = std::get<RenewOp>(request.op);
     if (!op.hold.session.empty()) return;
     Lease lease{{}, sent + renewed->lease_remaining, sent};
-    lease.take.hold = op.hold;
-    lease.take.mode = op.mode;
+    lease.acquire.hold = op.hold;
+    lease.acquire.mode = op.mode;
     NoteLease(std::move(lease));
   }
 }
 
 void RecentChanges::NoteLease(Lease lease) {
   const BootTime changed = lease.changed;
-  const std::string hold_id = lease.take.hold.hold_id;
+  const std::string hold_id = lease.acquire.hold.hold_id;
   const auto [it, is_new] = leases_.try_emplace(hold_id, std::move(lease));
   if (!is_new) {
-    if (lease.take.is<operation::Reclaim>()) {
-      it->second.take = std::move(lease.take);
+    if (lease.acquire.is<operation::Reclaim>()) {
+      it->second.acquire = std::move(lease.acquire);
       it->second.granted = lease.granted;
     }
     it->second.end = std::max(it->second.end, lease.end);
@@ -95,11 +95,11 @@ RecentChanges::ToRepeat RecentChanges::Take(BootTime since, BootTime now) {
   // The table's order differs between runs, and the failover search has to replay.
   for (auto& [id, lease] : std::map<std::string, Lease>(leases_.begin(), leases_.end())) {
     if (lease.changed < since || lease.end <= now) continue;
-    RenewOp renewal{lease.take.hold, lease.end - now, lease.take.mode};
-    if (lease.take.is<operation::Reclaim>()) {
-      lease.take.lease = renewal.lease;
-      lease.take.held_for = now - lease.granted;
-      out.changes.push_back({std::move(lease.take), lease.end});
+    RenewOp renewal{lease.acquire.hold, lease.end - now, lease.acquire.mode};
+    if (lease.acquire.is<operation::Reclaim>()) {
+      lease.acquire.lease = renewal.lease;
+      lease.acquire.held_for = now - lease.granted;
+      out.changes.push_back({std::move(lease.acquire), lease.end});
     }
     out.changes.push_back({std::move(renewal), lease.end});
   }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What was done a moment ago, and a replica that is promoted may not know: holds that were
-// released, which would keep their keys for nobody, and leases without a session, whose holders
-// rely on them and which no engine puts back.
+// The recent writes that a promoted replica may lack and that the engine does not reclaim. A lost
+// release would keep its key locked for no holder. A lost sessionless lock would be granted again
+// while its holder relies on it. Recovery repeats both after a failover.
 #pragma once
 
 #include <deque>
@@ -24,7 +24,7 @@ class RecentChanges {
   explicit RecentChanges(absl::Duration max_lease = limits::kDefaultMaxLease)
       : max_lease_(max_lease) {}
 
-  // The server has answered a request that was sent then.
+  // The server has responded to a request that was sent at `sent`.
   void Note(const StoreRequest& request, const decltype(StoreReply::result)& result, BootTime sent);
 
   // True from a loss of data until the engine has restored its holds. Meanwhile the store's count
@@ -33,19 +33,19 @@ class RecentChanges {
 
   struct Change {
     decltype(StoreRequest::op) op;
-    BootTime relies_until;  // so long somebody may rely on it
+    BootTime relies_until;  // until when a client may rely on it
   };
   struct ToRepeat {
     std::vector<Change> changes;  // in their order
     // Until when there may be leases that are not among them.
     BootTime others_until;
   };
-  // All of that since then. What was before is known.
+  // Removes all changes, and returns those since `since`. The data has the earlier ones.
   ToRepeat Take(BootTime since, BootTime now);
 
  private:
   struct Lease {
-    AcquireOp take;  // with a reclaim where it was granted here; else only `hold` and `mode` count
+    AcquireOp acquire;  // a reclaim if it was granted here; else only `hold` and `mode` are set
     BootTime end;
     BootTime changed;
     BootTime granted = {};

@@ -145,7 +145,7 @@ Recovery::Effects Recovery::OnDisconnected() {
 RegistryCall Recovery::Entry(BootTime now) const {
   // A daemon that signs off makes the next reset, whatever its number is.
   const int64_t reset = signs_off_for_.has_value() ? 1 : reset_;
-  return {.life = instance_,
+  return {.instance = instance_,
           .reclaimed = marker_ == reclaimed_marker_ && now >= unrestored_until_,
           .leaves = signs_off_for_,
           .reset = standing_.Counts(now) ? reset : 0,

@@ -30,7 +30,7 @@
 namespace holdfast::redis {
 
 // The reason for a grace period that a script has opened.
-inline constexpr char kDataIsAnother[] = "it has lost data, or its data comes from another server";
+inline constexpr char kMarkerDiffers[] = "it has lost data, or its data comes from another server";
 
 // The warning to log if the greatest --max-lease among the daemons has changed and exceeds `own`.
 std::optional<std::string> MaxLeaseWarning(absl::Duration own, absl::Duration greatest,

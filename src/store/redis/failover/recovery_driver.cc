@@ -56,7 +56,7 @@ void RecoveryDriver::Open(const Observed& observed, std::function<void(const red
   // The order of the keys and arguments below.
   static_assert(registry_key::kDaemons == 2 && registry_key::kReplicas == 3 &&
                 call_arg::kMarker == 1 && open_arg::kNoGrace == 2 && open_arg::kLeft == 3 &&
-                open_arg::kToken == 4 && open_arg::kLife == 5 && open_arg::kAddress == 6 &&
+                open_arg::kToken == 4 && open_arg::kInstance == 5 && open_arg::kAddress == 6 &&
                 open_arg::kClock == 7 && open_arg::kLastMarker == 8 && open_arg::kMaxLease == 9 &&
                 open_arg::kHoldsFor == 10 && open_arg::kReset == 11 && open_arg::kEpoch == 12 &&
                 open_arg::kSameFor == 13 && open_arg::kReplicas == 14 && open_arg::kMayLag == 15 &&
@@ -140,7 +140,7 @@ void RecoveryDriver::EncodeEntry(absl::string_view head, absl::string_view scrip
 Pipeline::Verdict RecoveryDriver::OnEntryWritten(const redisReply& reply, BootTime sent) {
   const Outcome outcome = DecodeOutcome(reply, 0);
   if (outcome.kind == Outcome::Kind::kNewIncarnation) {
-    Apply(parts_.recovery.OnGrace(outcome.grace, kDataIsAnother, parts_.clock.Now()));
+    Apply(parts_.recovery.OnGrace(outcome.grace, kMarkerDiffers, parts_.clock.Now()));
     return {nullptr, true};  // opening the marker again writes the entry
   }
   using namespace registry_row;

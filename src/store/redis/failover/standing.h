@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Whether this life of the daemon is known wherever it would be missed: a grace period may end
-// early on a promoted server once every daemon that its data knows has reclaimed, so nothing is
-// granted before each replica whose data may count as fresh has the daemon's entry
-// (docs/store-internals.md, "Failover"; tests/model is the proof). If a replica stays away, another
-// daemon that it knows can reset the list of replicas instead.
+// Decides whether this daemon instance may grant and renew locks. A promoted replica ends its grace
+// period early once every daemon in its registry has reclaimed. So a daemon grants nothing until
+// each replica whose data may count as recent has its entry (docs/store-internals.md, "Failover";
+// tests/model checks the rule). If a replica stays away, another daemon that it knows can reset the
+// replica list instead.
 //
-// Pure: no connection, no clock.
+// It is part of Recovery's state, and does no I/O.
 #pragma once
 
 #include <algorithm>
@@ -23,11 +23,11 @@ namespace holdfast::redis {
 
 class Standing {
  public:
-  // What the server said as it wrote the entry.
+  // What the server returned when it wrote the entry.
   struct Entry {
-    bool new_opening = false;           // of a grace period: what was written before may be gone
-    bool up_to_date = false;            // it was there, and as new as the data
-    absl::Duration blind;               // replicas may have fresh data that are not among these:
+    bool new_opening = false;           // the marker is new, so earlier writes may be gone
+    bool up_to_date = false;            // the entry was there, and as new as the data
+    absl::Duration blind;               // for this long, unlisted replicas may have recent data
     std::vector<std::string> replicas;  // those that were listed lately, by address and port
     absl::Duration max_lease = {};      // the greatest among the daemons
     absl::Duration announcing = {};     // until the others have read it, if this daemon raised it
@@ -40,23 +40,24 @@ class Standing {
   explicit Standing(absl::Duration max_lease) : pause_(PauseAfter(max_lease)), span_(max_lease) {}
 
   void OnWritten(const Entry& entry, BootTime sent);
-  // After the entry was written the server has said so of itself and its replicas.
+  // `server` is from an INFO that was sent after the entry was written.
   void OnReplicas(const ServerInfo& server, BootTime now);
-  // Some of it only takes time.
+  // Ends the waits whose time has passed.
   void Settle(BootTime now);
-  // Another server may answer from now on.
+  // The connection has ended, so another server may respond next.
   void OnLeft();
 
   // Whether keys may be granted.
   bool Counts(BootTime now) const { return counts_ && !HasPaused(now); }
-  // Whether holds may be renewed: who was known and has never paused is known wherever he was.
+  // Whether holds may be renewed. A daemon that was known and has never paused stays known to every
+  // replica of the servers that it used.
   bool IsKnown(BootTime now) const { return known_ && !HasPaused(now); }
   // Whether `lease` could outlast a grace period that another daemon starts, because that one has
   // not read this daemon's raised max lease yet.
   bool IsTooLong(absl::Duration lease, BootTime now) const {
     return !has_counted_ && IsAnnouncing(now) && lease > known_lease_;
   }
-  // Until it counts at the latest, if nothing goes wrong.
+  // The longest time until Counts() is true, if no further fault occurs.
   absl::Duration Remaining(BootTime now) const;
   bool IsAnnouncing(BootTime now) const { return now < announced_; }
   bool waits_for_replicas() const { return !counts_ && !missing_.empty(); }
@@ -76,8 +77,8 @@ class Standing {
   // when a loss of data makes the daemon announce its value again.
   bool has_counted_ = false;
   bool known_ = false;
-  BootTime written_;  // last
-  BootTime since_;    // the entry has been there without a pause
+  BootTime written_;  // of the last write
+  BootTime since_;    // since then the entry has been written without a pause
   BootTime blind_until_;
   std::vector<std::string> missing_;  // replicas that may lack the entry
   int64_t resets_ = 0;                // at `since_`

@@ -143,8 +143,8 @@ void AsyncSocket::OnFreed(void* data) {
   if (self->listener_ != nullptr) self->listener_->OnSocketClosed(std::move(why), by_us);
 }
 
-// hiredis asks for a write whenever there is output. Only what a read or write of its own could not
-// get rid of needs polling; commands wait for Flush().
+// hiredis asks for a write whenever there is output. Only what its own read or write has left over
+// needs polling. Commands wait for Flush().
 void AsyncSocket::AddWrite(void* data) {
   AsyncSocket* self = static_cast<Poll*>(data)->socket;
   if (self == nullptr) return;

@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// One hiredis connection on a libuv loop, with hooks of our own. hiredis' own
-// libuv adapter arms and disarms the poll handle for every command, which costs
-// more than the command; here reading is always armed, a command only marks the
-// socket as dirty, and Flush() writes once. Waiting for room to write is armed
-// only where a write did not drain.
+// One hiredis connection on a libuv loop. hiredis's own libuv adapter changes the poll handle for
+// every command, which costs more than the command. Here reading is always polled, a command only
+// marks the socket as dirty, and Flush() writes once. Writing is polled only after an incomplete
+// write.
 #pragma once
 
 #include <hiredis/async.h>
@@ -23,39 +22,41 @@ class AsyncSocket {
   class Listener {
    public:
     virtual ~Listener() = default;
-    // Called once the socket is connected (TLS goes on by itself).
+    // The socket is connected. A TLS handshake continues by itself.
     virtual void OnSocketConnected() = 0;
-    // The socket is closed and every reply callback has been called; with what went wrong. It may
-    // come from within any call below.
-    // `by_us`: the words are Close's; else the system's, OpenSSL's or hiredis's.
+    // The socket is closed, and every reply callback has been called. This may come from within any
+    // call below. `by_us`: `why` is the argument of Close(), not a message of the system, OpenSSL
+    // or hiredis.
     virtual void OnSocketClosed(std::string why, bool by_us) = 0;
   };
 
   // `tls` may be null. Everything outlives the socket.
   AsyncSocket(uv_loop_t* loop, const TlsContext* tls, Listener* listener)
       : loop_(loop), tls_(tls), listener_(listener) {}
-  // Closes at once; the listener hears nothing any more, reply callbacks get a null reply.
+  // Closes at once. The listener is not called, and reply callbacks get a null reply.
   ~AsyncSocket();
   AsyncSocket(const AsyncSocket&) = delete;
   AsyncSocket& operator=(const AsyncSocket&) = delete;
 
-  // Begin to connect; only while closed. A failure may be known at once.
+  // These begin to connect, and need a closed socket. They may fail at once.
   absl::Status ConnectTcp(const std::string& address, int port);
   absl::Status ConnectUnix(const std::string& path);
 
-  // Puts a command in RESP into the output. False: the socket is closing, `fn` will not be called.
+  // Appends a command in RESP to the output. Returns false if the socket is closing; `fn` is then
+  // not called.
   bool Append(absl::string_view wire, redisCallbackFn* fn, void* data);
 
-  // The same without a callback of its own: the next reply is that of the last one, which has said
-  // KeepCallback(). For what hiredis does not understand: sharded publish/subscribe.
+  // The same without a callback: the reply goes to the last one, which has called KeepCallback().
+  // This is for sharded publish/subscribe, which hiredis does not support.
   bool AppendToStream(absl::string_view wire);
-  // Called by a callback that is to get the next reply, too.
+  // A callback calls this to get the next reply too.
   static void KeepCallback(redisAsyncContext* context) { context->c.flags |= REDIS_MONITORING; }
 
-  // Writes what was appended. In a reply callback it is a no-op: output goes out after it anyway.
+  // Writes what was appended. It does nothing in a reply callback, because output is written after
+  // that anyway.
   void Flush();
-  // Writes what can be written now, with a Flush() to follow: that one finds what went wrong, this
-  // calls nobody.
+  // Writes what can be written now, and calls no callback. A Flush() must follow, which reports any
+  // error.
   void WriteAhead();
 
   // Closes now, or right after the reply callback that calls this.

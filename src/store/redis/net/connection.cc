@@ -36,7 +36,7 @@ void IgnoreSigpipe() {
   }
 }
 
-// Nobody has asked for it, at least not just now.
+// A published message, as opposed to the reply to a command.
 bool IsMessage(const redisReply& reply) {
   if (reply.type != REDIS_REPLY_ARRAY || reply.elements == 0) return false;
   const absl::string_view kind = TextOf(reply.element[0]);
@@ -289,7 +289,7 @@ void Connection::CallScript(const std::string& text, std::vector<std::string> ar
 bool Connection::Subscribe(absl::string_view channel, ReplyHandler* handler) {
   const auto callback = [](redisAsyncContext* context, void* data_reply, void* data) {
     auto* reply = static_cast<redisReply*>(data_reply);
-    if (reply == nullptr) return;  // the end of the connection is told otherwise
+    if (reply == nullptr) return;  // OnSocketClosed() reports the disconnect
     auto* socket = static_cast<AsyncSocket*>(context->data);
     if (reply->elements > 0 && TextOf(reply->element[0]) == "subscribe") {
       static_cast<Connection*>(socket->listener())->Arrived();
@@ -309,7 +309,7 @@ bool Connection::Unsubscribe(absl::string_view channel) {
 bool Connection::BeginStream(ReplyHandler* handler) {
   const auto callback = [](redisAsyncContext* context, void* data_reply, void* data) {
     auto* reply = static_cast<redisReply*>(data_reply);
-    if (reply == nullptr) return;  // the end of the connection is told otherwise
+    if (reply == nullptr) return;  // OnSocketClosed() reports the disconnect
     AsyncSocket::KeepCallback(context);
     auto* socket = static_cast<AsyncSocket*>(context->data);
     if (!IsMessage(*reply)) static_cast<Connection*>(socket->listener())->Arrived();

@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A connection to one Redis server that comes back by itself: resolves,
-// connects, logs in, watches for silence, and after a break tries again with
-// growing, jittered pauses. Its owner hears of each beginning and each end and
-// says, on top of that, when the server turned out to be fit for use. It logs in
-// again when the URL's user_file or password_file changes.
+// A connection to one Redis server that reconnects by itself. It resolves the host, connects, logs
+// in and watches for silence. After a break it tries again with exponential backoff and jitter. Its
+// owner is notified of each connect and disconnect, and calls Healthy() once the server has proved
+// usable. It logs in again when the URL's user_file or password_file changes.
 //
-// Everything happens on the loop's thread. SIGPIPE has to be ignored in the
-// process (hiredis writes with plain send); Start() sees to it where nobody did.
+// Everything happens on the loop's thread. hiredis writes with plain send(), so SIGPIPE must be
+// ignored. Start() ignores it unless the process has a handler.
 #pragma once
 
 #include <functional>
@@ -29,27 +28,28 @@
 
 namespace holdfast::redis {
 
-// Takes the reply to one command.
+// Receives the reply to one command.
 class ReplyHandler {
  public:
   virtual ~ReplyHandler() = default;
-  // Valid during the call; null where the connection broke first. Called once for each Send().
+  // Called once for each Send(). `reply` is valid during the call, and null if the connection broke
+  // first.
   virtual void OnReply(const redisReply* reply) = 0;
 };
 
 class Connection final : private AsyncSocket::Listener, private Reconnector::Link {
  public:
-  // The server to connect to, as it is to be logged into; or why there is none to know of.
+  // Receives the server to connect to, with its login, or the reason why none is known.
   using Found = std::function<void(absl::StatusOr<RedisUrl>)>;
 
   struct Options {
     RedisUrl url;
-    // Asked before each attempt where the server may move; null: it is at `url`. It answers once,
-    // at once or later; an answer to an attempt that is over counts for nothing. Probes ask too.
+    // Finds a server that can move; null: it is at `url`. It is called before each attempt and each
+    // probe, and responds once, now or later. A response for an attempt that has ended is ignored.
     std::function<void(size_t turn, Found)> find;
     // It is a sentinel, which has no databases.
     bool is_sentinel = false;
-    // So long without any reply while one is due, and the connection counts as broken.
+    // The connection counts as broken after this long without any reply while one is due.
     absl::Duration reply_timeout = absl::Seconds(2);
     absl::Duration max_pause = absl::Seconds(2);
     std::function<uint64_t()> random;  // for the jitter
@@ -61,7 +61,7 @@ class Connection final : private AsyncSocket::Listener, private Reconnector::Lin
     virtual ~Owner() = default;
     // Connected and logged in.
     virtual void OnConnected() = 0;
-    // The connection, or the attempt at one, is over. Every handler has been called. `why` is for
+    // The connection or the attempt has ended, and every handler has been called. `why` is shown to
     // clients (unreachable.h).
     virtual void OnDisconnected(const std::string& why) = 0;
   };
@@ -70,15 +70,15 @@ class Connection final : private AsyncSocket::Listener, private Reconnector::Lin
   Connection(Options options, uv_loop_t* loop, const Clock& clock, Owner* owner);
   ~Connection() override;
 
-  // Begins to connect. A failure is one of the options (a certificate that cannot be read).
+  // Begins to connect. It fails only for bad options, such as a certificate that cannot be read.
   absl::Status Start();
 
-  // Appends a command. The handler lives until it is called. False: the connection is over or about
-  // to be, and the handler will not be called.
+  // Appends a command. The handler must live until it is called. Returns false if the connection is
+  // closed or closing; the handler is then not called.
   bool Send(absl::string_view wire, ReplyHandler* handler);
-  // The same for people's pace: `fn` is called once.
+  // The same for commands off the hot path. `fn` is called once.
   bool Call(absl::Span<const absl::string_view> args, std::function<void(const redisReply*)> fn);
-  // Appends a call of a script that runs again and again. See CachedScript::Call().
+  // Appends a call of a script that runs periodically. See CachedScript::Call().
   void CallScript(const std::string& text, std::vector<std::string> arguments,
                   CachedScript::OnReply fn);
   // Appends a SUBSCRIBE or UNSUBSCRIBE of one channel. `handler` gets its confirmations and
@@ -86,31 +86,31 @@ class Connection final : private AsyncSocket::Listener, private Reconnector::Lin
   bool Subscribe(absl::string_view channel, ReplyHandler* handler);
   bool Unsubscribe(absl::string_view channel);
 
-  // The other way to subscribe: `handler` gets all that comes from now on, confirmations, messages
-  // and answers, and SendToStream() is the only way to ask. Called once, while nothing is due.
+  // For sharded subscriptions: from now on `handler` gets all confirmations, messages and replies,
+  // and only SendToStream() may send. Called once, while no reply is due.
   bool BeginStream(ReplyHandler* handler);
   bool SendToStream(std::initializer_list<absl::string_view> args);
 
-  // Writes what was appended since the last Flush(). Once per turn of the loop.
+  // Writes what was appended since the last Flush(). Called once in each loop iteration.
   void Flush() {
     if (socket_ != nullptr) socket_->Flush();
   }
-  // Begins with that before the turn ends. Nobody is called from within.
+  // Starts writing before the iteration ends. It calls no callback.
   void WriteAhead() {
     if (socket_ != nullptr) socket_->WriteAhead();
   }
 
-  // Gives this connection up and tries anew. For servers that are not what they should be, too.
+  // Closes this connection and tries again, also if the server turns out to be unusable.
   void Break(std::string why) { socket_->Close(std::move(why)); }
   // For a server that is known to have a successor, so that it gets no time to be slow.
   void BreakIfOverdue() {
     if (reconnector_.overdue()) Break("the server does not respond, and has been replaced");
   }
 
-  // The server is fit for use: the next break is followed by the shortest pause again.
+  // The server is usable. This resets the backoff.
   void Healthy() { reconnector_.Healthy(); }
 
-  // Ends it all; handlers get their null replies, the owner hears nothing any more.
+  // Closes the connection for good. Handlers get null replies, and the owner is not called.
   void Stop();
 
   bool connected() const { return connected_; }
@@ -158,17 +158,17 @@ class Connection final : private AsyncSocket::Listener, private Reconnector::Lin
   bool stopped_ = false;
   bool connected_ = false;
   bool subscribed_ = false;
-  size_t due_ = 0;          // replies that have not come
-  BootTime last_progress_;  // the last reply, or the first command after all were answered
+  size_t due_ = 0;          // replies that are outstanding
+  BootTime last_progress_;  // the last reply, or the first command after an idle time
 };
 
-// What a Redis reply says as text; "" for what is none.
+// The text of a reply; empty if it has none.
 absl::string_view TextOf(const redisReply* reply);
 bool IsError(const redisReply* reply);
 // Whether it is an error about the server's present state, such as LOADING or BUSY. It says nothing
 // about what the server supports.
 bool IsTransientError(const redisReply* reply);
-// Of an array.
+// The texts of an array's elements.
 std::vector<std::string> TextsOf(const redisReply& array);
 
 }  // namespace holdfast::redis

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How the Redis store speaks to the daemon's log.
+// The callback through which the Redis store writes to the daemon's log.
 #pragma once
 
 #include <functional>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// User and password that lie in files (of a secret that is mounted, say), so that they can change
-// while the daemon runs.
+// Reads the user and password from files, such as a mounted secret, so that they can change while
+// the daemon runs.
 #pragma once
 
 #include "absl/status/status.h"
@@ -9,8 +9,8 @@
 
 namespace holdfast::redis {
 
-// Sets `user` and `password` to what the URL's files have now, without a line's end. A failure
-// names the file, and nothing of what is in it.
+// Sets `user` and `password` to the current contents of the URL's files, without the trailing
+// newline. An error names the file, but never its contents.
 absl::Status ReadLogin(RedisUrl* url);
 
 }  // namespace holdfast::redis

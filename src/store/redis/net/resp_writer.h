@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Writes Redis commands in RESP into a buffer that is used again and again.
+// Writes Redis commands in RESP, the wire format, into a reused buffer.
 #pragma once
 
 #include <cstdint>
@@ -16,7 +16,7 @@ namespace holdfast::redis {
 
 class RespWriter {
  public:
-  // Starts a command of `args` arguments, its name included. Forgets the command before it.
+  // Starts a command of `args` arguments, including its name. Discards the previous command.
   void Begin(size_t args) {
     out_.Clear();
     Header('*', args);
@@ -30,7 +30,7 @@ class RespWriter {
     Text(absl::string_view(digits, static_cast<size_t>(end - digits)));
   }
 
-  // One text, as absl::StrCat puts it together.
+  // One argument, concatenated as by absl::StrCat.
   template <typename... Parts>
   requires(sizeof...(Parts) > 1) void Arg(const Parts&... parts) {
     Text(static_cast<const absl::AlphaNum&>(parts)...);

@@ -52,7 +52,7 @@ Sentinels::Sentinels(const RedisUrl& url, const Connection::Options& options, uv
           [](const std::string&) {}),
       ask_timer_(loop, [this] { Ask(); }),
       rotate_timer_(loop, [this] {
-        // A slow sentinel is not left before its answer has been tried.
+        // A slow sentinel is kept until the primary that it names has been tried.
         if (asking_.connection().connected() && waiting_.empty())
           asking_.connection().Break("the primary that it reports cannot be used");
       }) {}
@@ -97,12 +97,12 @@ void Sentinels::Ask() {
   asking_.connection().Call({"SENTINEL", "GET-MASTER-ADDR-BY-NAME", url_.primary_name},
                             [this, epoch](const redisReply* reply) {
                               asked_ = false;
-                              if (reply != nullptr && !stopped_) OnAnswer(reply, *epoch);
+                              if (reply != nullptr && !stopped_) OnResponse(reply, *epoch);
                             });
   asking_.connection().Flush();
 }
 
-void Sentinels::OnAnswer(const redisReply* reply, std::optional<int64_t> epoch) {
+void Sentinels::OnResponse(const redisReply* reply, std::optional<int64_t> epoch) {
   RedisAddress address;
   if (reply->type == REDIS_REPLY_ARRAY && reply->elements == 2 &&
       absl::SimpleAtoi(TextOf(reply->element[1]), &address.port)) {
@@ -113,7 +113,7 @@ void Sentinels::OnAnswer(const redisReply* reply, std::optional<int64_t> epoch) 
     return Settle(url_.At(address));
   }
   const std::string at = asking_.connection().server().Describe();
-  // Another one may know it.
+  // Another sentinel may know the primary.
   asking_.connection().Break(
       IsError(reply) ? absl::StrCat("the sentinel at ", at, " returned: ", TextOf(reply))
                      : absl::StrCat("the sentinel at ", at, " monitors no primary named '",

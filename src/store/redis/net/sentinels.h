@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Redis Sentinel: asks where the primary is, and hears when that changes. One sentinel is asked, by
-// turns another where it does not answer; a second connection listens for +switch-master, and each
-// second it is asked again, for what was said while nobody listened.
+// Finds the primary through Redis Sentinel, and notices when it changes. One connection asks a
+// sentinel, and moves on to the next if that one does not respond. A second subscribes to
+// +switch-master. The first also asks every second, because events can be missed.
 // https://redis.io/docs/latest/develop/reference/sentinel-clients/
 //
 // Everything happens on the loop's thread.
@@ -24,8 +24,7 @@ class Sentinels final : private ReplyHandler {
   // Called with the server that is the primary after a failover.
   using OnSwitch = std::function<void(const RedisUrl&)>;
 
-  // `url` has sentinels. The rest of `options` is how to connect to one of them; `clock` outlives
-  // it.
+  // `url` has sentinels, and `options` are the settings for connecting to one. `clock` outlives it.
   Sentinels(const RedisUrl& url, const Connection::Options& options, uv_loop_t* loop,
             const Clock& clock, OnSwitch on_switch);
   ~Sentinels() override { Stop(); }
@@ -33,7 +32,7 @@ class Sentinels final : private ReplyHandler {
   absl::Status Start();
   void Stop();
 
-  // Where the primary is. The answer comes when a sentinel has one, or none of them did.
+  // `found` gets the primary once a sentinel has named it, or an error once all have failed.
   void Find(Connection::Found found);
 
   // The configuration epoch that came with the last address. Each failover raises it, also one that
@@ -45,7 +44,7 @@ class Sentinels final : private ReplyHandler {
   void OnPrimaryUp() { rotate_timer_.Stop(); }
 
  private:
-  // One connection that comes back, each time to the next sentinel.
+  // A connection that reconnects to the next sentinel each time.
   class Link final : private Connection::Owner {
    public:
     Link(Connection::Options options, uv_loop_t* loop, const Clock& clock,
@@ -63,7 +62,7 @@ class Sentinels final : private ReplyHandler {
 
   Connection::Options OptionsOf(Connection::Options options, size_t first);
   void Ask();
-  void OnAnswer(const redisReply* reply, std::optional<int64_t> epoch);
+  void OnResponse(const redisReply* reply, std::optional<int64_t> epoch);
   void OnAskingFailed(const std::string& why);
   void OnReply(const redisReply* reply) override;  // of the listening connection
   void Learn(const RedisAddress& address, std::optional<int64_t> epoch);
@@ -75,10 +74,10 @@ class Sentinels final : private ReplyHandler {
   Link listening_;
   UvTimer ask_timer_;
   UvTimer rotate_timer_;
-  size_t failures_ = 0;  // since somebody waits for an answer
+  size_t failures_ = 0;  // since the oldest pending Find()
   bool asked_ = false;
   bool stopped_ = false;
-  RedisAddress primary_;  // as last heard; without a port: never
+  RedisAddress primary_;  // as last reported; port 0: never
   std::optional<int64_t> epoch_;
   std::vector<Connection::Found> waiting_;
 };

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// TLS for connections to Redis: the server's certificate has to be valid and to
-// name the host that the URL names.
+// TLS for connections to Redis. The server's certificate must be valid and name the URL's host.
 #pragma once
 
 #include <memory>
@@ -19,7 +18,7 @@ namespace holdfast::redis {
 
 class TlsContext {
  public:
-  // Reads the URL's certificate files; the answer names the one that it cannot use.
+  // Reads the URL's certificate files. An error names the file that cannot be used.
   static absl::StatusOr<std::unique_ptr<TlsContext>> Create(const RedisUrl& url);
   ~TlsContext();
 

@@ -23,7 +23,7 @@ bool SaysErrno(absl::string_view error, int number) {
   return absl::StrContains(error, std::strerror(number));
 }
 
-// What a server may answer to whatever comes first. "": none of these.
+// The explanation of an error that any command can get; empty for other errors.
 std::string WhyNotNow(absl::string_view answer) {
   if (Says(answer, "NOAUTH")) {
     return "the store requires a password; add one to the store's URL";
@@ -151,7 +151,7 @@ std::string WhyNotPrimary() {
   return "the store is a replica, not a primary; use the primary's address in the store's URL";
 }
 
-std::string WhyNotAlone() {
+std::string WhyInCluster() {
   return "the store is a node of a Redis Cluster; use a redis+cluster:// URL";
 }
 

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Why a Redis server cannot be used, in words for whoever waits for a lock: the
-// class of it, and what to do. They go to every client of the daemon, so what
-// the server says is quoted only where it cannot repeat what it was sent with
-// the login; no function here returns a password or a path of the URL's files.
+// Messages that say why a Redis server cannot be used, and what to do about it. Every client of the
+// daemon can see them. So a server's error is quoted only if it cannot echo the login, and no
+// message has a password or the path of one of the URL's files.
 //
 // Pure functions.
 #pragma once
@@ -16,26 +15,26 @@
 
 namespace holdfast::redis {
 
-// The socket could not be connected, or broke: what the system, OpenSSL or hiredis say of it.
+// The socket failed to connect, or broke. `error` is from the system, OpenSSL or hiredis.
 // `connected`: a login had succeeded on it.
 std::string WhyNoConnection(const RedisUrl& url, absl::string_view error, bool connected);
-// The same, of a handshake.
+// The same for a TLS handshake.
 std::string WhyNoTls(absl::string_view error);
-// getaddrinfo's words for it.
+// `error` is from getaddrinfo.
 std::string WhyNoAddress(const RedisUrl& url, absl::string_view error);
 std::string WhyNoSentinel();
 // Connecting, or a reply, took longer than `limit`.
 std::string WhyTooSlow(const RedisUrl& url, absl::string_view doing, absl::Duration limit);
 
-// Error answers: to AUTH, to SELECT, and to any other command while the connection is opened or
-// where a script call shows that this is no server to ask.
+// For error responses: to AUTH, to SELECT, and to any other command of the handshake, or a script
+// call that shows the server to be unusable.
 std::string WhyNoLogin(const RedisUrl& url, absl::string_view answer);
 std::string WhyNoSentinelLogin(const RedisUrl& url, absl::string_view answer);
 std::string WhyNoDatabase(const RedisUrl& url, absl::string_view answer);
 std::string WhyUnfit(absl::string_view command, absl::string_view answer);
 
-// It says of itself that it is a replica, or one of a cluster.
+// The server reports that it is a replica, or a node of a cluster.
 std::string WhyNotPrimary();
-std::string WhyNotAlone();
+std::string WhyInCluster();
 
 }  // namespace holdfast::redis

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Bytes that are put together piece by piece, in memory that is used again and again.
+// An append-only byte buffer that keeps its memory between uses.
 #pragma once
 
 #include <algorithm>
@@ -17,7 +17,7 @@ class WireBuffer {
  public:
   void Clear() { size_ = 0; }
 
-  // So many more at the end, for the caller to write.
+  // Appends that many bytes for the caller to fill.
   char* Extend(size_t bytes) {
     if (room_.size() - size_ < bytes) Grow(bytes);
     char* const at = room_.data() + size_;
@@ -25,7 +25,7 @@ class WireBuffer {
     return at;
   }
 
-  // Texts and numbers, one after the other, as absl::StrCat puts them together.
+  // Appends texts and numbers, as absl::StrAppend does.
   template <typename... Parts>
   void Append(const Parts&... parts) {
     char* at = Extend((size_t{0} + ... + parts.size()));
@@ -47,7 +47,7 @@ class WireBuffer {
   }
 
   std::string room_;
-  size_t size_ = 0;  // of what counts
+  size_t size_ = 0;  // bytes in use
 };
 
 }  // namespace holdfast::redis

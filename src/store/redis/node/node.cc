@@ -58,7 +58,7 @@ Node::Node(const RedisStoreOptions& options, const Connection::Options& server, 
       publisher_(&connection_, layout_, scripts_, &batcher_, &responder_, *options.clock),
       feed_(
           &connection_, layout_, &batcher_, &inspector_, &responder_, loop, *options.clock,
-          [this](const HeardNews& heard) { host_.OnHeard(heard); },
+          [this](const HeardNews& heard) { host_.OnWatchEvent(heard); },
           [this](const KeyName& name) { return host_.Serves(name); }),
       subscriber_(server, loop, *options.clock, layout_, log_, &feed_, &responder_),
       write_timer_(loop, [this] { Write(); }) {
@@ -109,7 +109,7 @@ void Node::TryWait() {
   });
 }
 
-void Node::AskWho() {
+void Node::Reidentify() {
   handshake_.Repeat([this] {
     host_.Open([this] {
       if (up_) pipeline_.Resume();
@@ -164,11 +164,11 @@ void Node::Flush() {
     if (const auto* reclaimed = std::get_if<ReclaimedOp>(&request.op)) {
       host_.OnReclaimed(*reclaimed);
     } else if (!up_) {
-      if (HasAnswer(request)) responder_.AnswerUnreachable(request.id, false);
+      if (HasAnswer(request)) responder_.RespondUnreachable(request.id, false);
       if (std::holds_alternative<TellOp>(request.op)) publisher_.NoteUnpublished();
     } else if (std::string why = layout_.Refusal(NameOf(request));
                !why.empty() && !NameOf(request).ns.empty()) {
-      if (HasAnswer(request)) responder_.Answer(request.id, Invalid(std::move(why)));
+      if (HasAnswer(request)) responder_.Respond(request.id, Invalid(std::move(why)));
     } else if (batcher_.MustWait(request)) {
       batcher_.backlog().Add(std::move(request));
     } else {
@@ -194,7 +194,7 @@ void Node::DrainBacklog() {
       if (up_) {
         Dispatch(std::move(request));
       } else {
-        responder_.AnswerUnreachable(request.id, false);
+        responder_.RespondUnreachable(request.id, false);
       }
     }
   }
@@ -210,7 +210,7 @@ void Node::SendNow(std::vector<StoreRequest> requests) {
 void Node::Dispatch(StoreRequest&& request) {
   const uint64_t id = request.id;
   if (std::optional<Result> refusal = host_.Refusal(request)) {
-    responder_.Answer(id, *std::move(refusal));
+    responder_.Respond(id, *std::move(refusal));
   } else if (std::holds_alternative<AcquireOp>(request.op)) {
     DispatchAcquire(std::move(request));
   } else if (IsApplied(request)) {
@@ -232,10 +232,10 @@ void Node::Dispatch(StoreRequest&& request) {
     subscriber_.Unsubscribe(unsubscribe->name);
   } else if (const auto* watch = std::get_if<WatchOp>(&request.op)) {
     feed_.Begin(request);
-    subscriber_.SubscribeNews(id, *watch);
+    subscriber_.SubscribeWatch(id, *watch);
   } else if (const auto* unwatch = std::get_if<UnwatchOp>(&request.op)) {
     feed_.End(*unwatch);
-    subscriber_.RetainNews(feed_.watches());
+    subscriber_.RetainWatches(feed_.watches());
   } else if (const auto* tell = std::get_if<TellOp>(&request.op)) {
     publisher_.Publish(tell->news, feed_.Covers(tell->news.name));
   }
@@ -243,12 +243,12 @@ void Node::Dispatch(StoreRequest&& request) {
 
 void Node::DispatchAcquire(StoreRequest&& request) {
   const auto& op = std::get<AcquireOp>(request.op);
-  if (!IsKnown(op.mode)) return responder_.Answer(request.id, Invalid("unknown lock mode"));
+  if (!IsKnown(op.mode)) return responder_.Respond(request.id, Invalid("unknown lock mode"));
   if (op.lease > max_lease_) {
-    return responder_.Answer(request.id, Invalid("the lease exceeds this store's maximum"));
+    return responder_.Respond(request.id, Invalid("the lease exceeds this store's maximum"));
   }
   if (const operation::Attempt* const attempt = op.attempt()) {
-    // A quorum of other servers may have the grant published before this one has answered.
+    // A quorum of other servers may have the grant published before this one has responded.
     if (attempt->silent) publisher_.NoteKey(op.hold.name, /*maybe_watched=*/true);
     heartbeat_.NoteDaemon(attempt->place.daemon);
     if (Enqueues(attempt->queue)) heartbeat_.NoteWaiter(layout_.SlotOf(op.hold.name));

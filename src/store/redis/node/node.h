@@ -54,7 +54,7 @@ class Node final : private Connection::Owner, private Pipeline::Host {
     // The result of a repeat (kFirstRepeatId). Returns false to pass it to the listener.
     virtual bool OnRepeated(uint64_t /*id*/, const Result& /*result*/) { return false; }
     // See WatchFeed::Tap.
-    virtual void OnHeard(const HeardNews& /*heard*/) {}
+    virtual void OnWatchEvent(const HeardNews& /*heard*/) {}
     // Whether the key belongs to this server.
     virtual bool Serves(const KeyName& /*name*/) { return true; }
   };
@@ -112,8 +112,8 @@ class Node final : private Connection::Owner, private Pipeline::Host {
               RespWriter* out) override {
     host_.Encode(command, head, script, out);
   }
-  Pipeline::Verdict OnAnswer(std::unique_ptr<Command> command, const redisReply& reply) override;
-  void AskWho() override;
+  Pipeline::Verdict OnResponse(std::unique_ptr<Command> command, const redisReply& reply) override;
+  void Reidentify() override;
   void GiveUp(const std::string& why) override { connection_.Break(why); }
 
   // Responses become results in node_replies.cc.

@@ -25,7 +25,7 @@ bool IsOutOfMemory(const Result& result) {
 
 }  // namespace
 
-Pipeline::Verdict Node::OnAnswer(std::unique_ptr<Command> command, const redisReply& reply) {
+Pipeline::Verdict Node::OnResponse(std::unique_ptr<Command> command, const redisReply& reply) {
   const ToldTogether together(responder_.listener());
   return host_.OnReply(std::move(command), reply);
 }
@@ -38,7 +38,7 @@ Pipeline::Verdict Node::Read(std::unique_ptr<Command> command, const redisReply&
   switch (command->script) {
     case Script::kApply:
     case Script::kGeneral:
-    case Script::kGive:
+    case Script::kReleaseWhenFull:
     case Script::kAcquireOne:
     case Script::kReleaseOne:
     case Script::kHandoff:
@@ -56,9 +56,9 @@ Pipeline::Verdict Node::Read(std::unique_ptr<Command> command, const redisReply&
       if (const Outcome outcome = DecodeOutcome(reply, 1); MetNewIncarnation(outcome)) {
         return {std::move(command), true};
       } else if (outcome.kind == Outcome::Kind::kDone) {
-        feed_.OnAnnounced(*command, SaysYes(*outcome.rows[0]));
+        feed_.OnAnnounced(*command, IsTrue(*outcome.rows[0]));
       } else if (!command->requests.empty()) {
-        responder_.Answer(command->requests[0].id, Unexpected(reply));
+        responder_.Respond(command->requests[0].id, Unexpected(reply));
       }
       break;
     case Script::kPublish:   // not sent through the pipeline
@@ -71,7 +71,7 @@ Pipeline::Verdict Node::Read(std::unique_ptr<Command> command, const redisReply&
 void Node::OnLost(std::unique_ptr<Command> command, bool maybe_applied) {
   const bool writes = command->script != Script::kInspect;
   for (const StoreRequest& request : command->requests) {
-    responder_.AnswerUnreachable(request.id, maybe_applied && writes);
+    responder_.RespondUnreachable(request.id, maybe_applied && writes);
   }
 }
 
@@ -88,7 +88,7 @@ bool Node::OnInternalResult(uint64_t id, const Result& result) {
 
 bool Node::MetNewIncarnation(const Outcome& outcome) {
   if (outcome.kind != Outcome::Kind::kNewIncarnation) return false;
-  host_.NoteGrace(outcome.grace, kDataIsAnother);
+  host_.NoteGrace(outcome.grace, kMarkerDiffers);
   return true;
 }
 
@@ -97,7 +97,7 @@ void Node::OnError(const Command& command, const redisReply& reply) {
   // A request's own error is a row of the response. An error of a known kind precedes all of them.
   const bool unknown = KindOfError(message) == ErrorKind::kOther && !SaysSoBeforeAll(message);
   const StoreFailure failure = Refusal(message, unknown && command.script != Script::kInspect);
-  for (const StoreRequest& request : command.requests) responder_.Answer(request.id, failure);
+  for (const StoreRequest& request : command.requests) responder_.Respond(request.id, failure);
   if (failure.maybe_applied) {  // the script failed half-way, so watchers may have missed events
     publisher_.NoteUnpublished();
     publisher_.ReportGaps();
@@ -112,7 +112,7 @@ Pipeline::Verdict Node::RetryAfterNewIncarnation(std::unique_ptr<Command> comman
     const auto* acquire = std::get_if<AcquireOp>(&request.op);
     const bool refused =
         acquire != nullptr && !acquire->is<operation::Reclaim>() && grace > absl::ZeroDuration();
-    if (refused) responder_.Answer(request.id, InGrace{grace});
+    if (refused) responder_.Respond(request.id, InGrace{grace});
     return refused;
   });
   if (command->requests.empty()) return {nullptr, true};
@@ -124,7 +124,7 @@ Pipeline::Verdict Node::OnApplied(std::unique_ptr<Command> command, const redisR
   const Outcome outcome = DecodeOutcome(reply, requests.size());
   server_clock_.Observe(outcome.now_ms, command->sent);
   if (outcome.kind == Outcome::Kind::kMalformed) {
-    for (const StoreRequest& request : requests) responder_.Answer(request.id, Unexpected(reply));
+    for (const StoreRequest& request : requests) responder_.Respond(request.id, Unexpected(reply));
     return {};
   }
   if (MetNewIncarnation(outcome)) {
@@ -138,8 +138,9 @@ Pipeline::Verdict Node::OnApplied(std::unique_ptr<Command> command, const redisR
     const auto* acquire = std::get_if<AcquireOp>(&requests[i].op);
     const redisReply& row = outcome.Row(i);
     Result result = acquire != nullptr ? DecodeAcquire(row, *acquire) : DecodeRelease(row);
-    if (acquire == nullptr && command->script != Script::kGive && IsOutOfMemory(result)) {
-      if (when_full == nullptr) when_full = std::make_unique<Command>(Script::kGive);
+    if (acquire == nullptr && command->script != Script::kReleaseWhenFull &&
+        IsOutOfMemory(result)) {
+      if (when_full == nullptr) when_full = std::make_unique<Command>(Script::kReleaseWhenFull);
       when_full->requests.push_back(std::move(requests[i]));
       continue;
     }
@@ -162,7 +163,7 @@ Pipeline::Verdict Node::OnApplied(std::unique_ptr<Command> command, const redisR
         granted->note = RecordOfGrant(*acquire, outcome.now_ms).Note();
       }
     }
-    responder_.Answer(requests[i].id, std::move(result));
+    responder_.Respond(requests[i].id, std::move(result));
   }
   if (when_full != nullptr) batcher_.Send(std::move(when_full));
   if (!wrong_server.empty()) connection_.Break(wrong_server);
@@ -198,7 +199,7 @@ Pipeline::Verdict Node::OnRenewed(std::unique_ptr<Command> command, const redisR
     if (const StoreFailure* failure = WrongServer(result)) wrong_server = failure->message;
     host_.NoteChange(command->requests[i], command->sent, result);
     if (op.agreed.has_value()) encoder_.NoteToken(op.agreed->token);
-    responder_.Answer(command->requests[i].id, std::move(result));
+    responder_.Respond(command->requests[i].id, std::move(result));
   }
   if (!wrong_server.empty()) connection_.Break(wrong_server);
   return {};
@@ -211,7 +212,7 @@ Pipeline::Verdict Node::OnForced(std::unique_ptr<Command> command, const redisRe
   Result result = DecodeForce(reply, &command->after);
   const auto* part = std::get_if<Forced>(&result);
   if (part == nullptr) {
-    responder_.Answer(id, std::move(result));
+    responder_.Respond(id, std::move(result));
     return {};
   }
   Forced& whole = command->forced;
@@ -224,7 +225,7 @@ Pipeline::Verdict Node::OnForced(std::unique_ptr<Command> command, const redisRe
   if (!command->after.empty() && whole.holds < limits::kMaxHoldsPerKey) {
     batcher_.Send(std::move(command));
   } else {
-    responder_.Answer(id, std::move(whole));
+    responder_.Respond(id, std::move(whole));
   }
   return {};
 }

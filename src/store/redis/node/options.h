@@ -17,15 +17,15 @@ namespace holdfast {
 struct RedisStoreOptions {
   std::string url;
   std::string prefix = "holdfast:";
-  // How long grace lasts. No lease may be longer.
+  // The length of a full grace period. No lease may be longer.
   absl::Duration max_lease = limits::kDefaultMaxLease;
-  // The operator vouches that nobody holds: the first successful start of this process opens no
-  // grace period and ends one that runs. Later ones open it all the same.
+  // The operator vouches that no lock is in use. The first successful connection of this process
+  // then opens no grace period, and ends one that runs. Later connections are not affected.
   bool no_grace = false;
   // How many replicas must have a grant or a renewal before it counts; 0: none.
   size_t acked_replicas = 0;
   std::string daemon_id;  // for the log
-  // For the pauses between attempts, and for the daemon's name in the registry.
+  // For the jitter of reconnects, and for the daemon's name in the registry.
   std::function<uint64_t()> random;
   const Clock* clock = nullptr;  // outlives the store
   redis::LogFunction log;        // may be empty

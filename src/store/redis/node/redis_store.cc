@@ -62,7 +62,7 @@ void RedisStore::Stop() {
 }
 
 void RedisStore::Open(const std::function<void()>& done) {
-  if (node_.handshake().server().in_cluster) return node_.connection().Break(WhyNotAlone());
+  if (node_.handshake().server().in_cluster) return node_.connection().Break(WhyInCluster());
   driver_.Open({.token = node_.encoder().greatest_token(),
                 .epoch = sentinels_ != nullptr ? sentinels_->epoch() : std::nullopt,
                 .replica_may_lag = node_.responder().acknowledgements().replica_may_lag()},

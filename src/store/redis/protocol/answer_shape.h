@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What an answer of the scripts has to look like: so many cells, each of a type and within its
-// range. A row that is not so is refused whole, because a missing cell is no 0.
+// Validates a row of a script's response: the number of its cells, and the type and range of each.
+// An invalid row is rejected as a whole, because a missing cell must not be read as 0.
 #pragma once
 
 #include "absl/strings/string_view.h"
@@ -20,7 +20,7 @@ namespace holdfast::redis {
 //   a  an array
 bool HasCells(const redisReply& row, absl::string_view cells);
 
-// A token that was given: 1 to limits::kMaxToken.
+// Whether it is a valid fencing token: 1 to limits::kMaxToken.
 bool IsToken(const redisReply& cell);
 
 }  // namespace holdfast::redis

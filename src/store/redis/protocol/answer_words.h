@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the scripts answer: codes, and the cells of each kind of row. words.cc says by which names
-// the scripts know them.
+// The scripts' responses: their codes, and the cells of each kind of row. scripting/words.cc has
+// the names by which the scripts know them.
 #pragma once
 
 #include <cstddef>
@@ -11,51 +11,52 @@
 
 namespace holdfast::redis {
 
-// What a row is: its first cell, or all of it where it is a number alone. A positive number alone
-// that answers an acquire is the token of a fresh grant instead.
+// The kind of a row: its first cell, or the row itself if it is just a number. In response to an
+// acquire, a positive number alone is instead the token of a fresh grant.
 namespace answer {
 enum Code : int64_t {
   kDone = 1,            // of a call: its requests' rows follow
   kGranted = 2,         // granted_row
   kBusy = 3,            // busy_row
-  kReentryRefused = 4,  // the owner has the key, and asked not to take it once more
-  kReleased = 5,        // released_row; alone: free, with nothing kept back
-  kHoldGone = 6,        // gone_row; alone: nobody has the key
+  kReentryRefused = 4,  // the owner holds the key, and the request forbids reentry
+  kReleased = 5,        // released_row; alone: the key is free at once
+  kHoldGone = 6,        // gone_row; alone: the key is not held
   kRenewed = 7,         // renewed_row
   kNewIncarnation = 8,  // of a call: new_incarnation_row, and nothing was done
   kInGrace = 9,         // in_grace_row
-  kNoLock = 10,         // what is stored under the key is no lock
-  kHoldIdInUse = 11,    // somebody else has a hold of that id
+  kNoLock = 10,         // the key's value is not a lock
+  kHoldIdInUse = 11,    // another owner has a hold with that id
   kNewerFormat = 12,    // of open.lua: the data's format is newer than FORMAT
-  kTooManyCounts = 13,  // the owner has taken the key as often as one may
-  kOutOfMemory = 14,    // Redis has no room for it
+  kTooManyCounts = 13,  // the owner's hold count is at its limit
+  kOutOfMemory = 14,    // Redis is out of memory
   kForced = 15,         // forced_row
-  // The owner has the key in a mode that the request cannot go with, or the limits of permits
-  // differ: mode_refused_row. Of another owner's it is kBusy.
+  // The owner holds the key in an incompatible mode, or the semaphore's limit differs:
+  // mode_refused_row. Another owner's incompatible hold gives kBusy.
   kModeRefused = 16,
-  kTooManyHolds = 17,                // the key has as many holds as it may
-  kFreshlyGrantedBesideOthers = 18,  // fresh_row: somebody else is first in line
-  kDoneAndWatched = 19,              // kDone, and somebody watches a key of the call
+  kTooManyHolds = 17,                // the key's number of holds is at its limit
+  kFreshlyGrantedBesideOthers = 18,  // fresh_row: another daemon is first in the queue
+  kDoneAndWatched = 19,              // kDone, and a key of the call is watched
   kRefused = 20,                     // refused_row
   kDoneBesideWatchers = 21,          // kDone, and only other keys are watched
 };
 }  // namespace answer
 
-// What inspect.lua says of a key, in place of a code; kNoLock and kRefused are of the others.
-namespace look {
+// The state of a key, which inspect.lua returns in place of a code. It also uses kNoLock and
+// kRefused.
+namespace key_state {
 enum State : int64_t {
   kFree = 0,
   kHeld = 1,
-  kKeptBack = 2,  // nobody has it, and nobody may yet
-  kReserved = 3,  // as kKeptBack, for a waiter
+  kDelayed = 2,   // not held, but in a minimum hold or release delay
+  kReserved = 3,  // not held, but reserved for a waiter
 };
-}  // namespace look
+}  // namespace key_state
 
 // The cells of each kind of row, counted from 0 (in Lua from 1), and their types (answer_shape.h).
-// A row of other cells is refused whole.
+// A row with other cells is rejected.
 
-inline constexpr size_t kCodeCell = 0;           // of every row
-inline constexpr absl::string_view kBare = "n";  // a row of nothing but its code
+inline constexpr size_t kCodeCell = 0;               // of every row
+inline constexpr absl::string_view kCodeOnly = "n";  // a row of nothing but its code
 
 namespace done_row {  // of a call as a whole; a cell for each request follows
 enum Cell : size_t { kNow = 1, kCells };
@@ -75,14 +76,14 @@ namespace granted_row {
 enum Cell : size_t {
   kToken = 1,
   kHoldId,
-  kOwnerCount,   // how often the owner has the key
-  kHoldCount,    // how often by this hold
+  kOwnerCount,   // the count over all of the owner's holds
+  kHoldCount,    // the count of this hold
   kLeaseLeft,    // ms
   kMaxHoldLeft,  // ms; -1: none
   kReplayed,     // it was done before
   kMode,
   kMoreFit,      // others may join
-  kOthersFirst,  // somebody else is first in line
+  kOthersFirst,  // another daemon is first in the queue
   kRevoked,      // a LossReason, or 0
   kHeldFor,      // ms
   kCells
@@ -113,7 +114,7 @@ inline constexpr absl::string_view kShape = "nmn";
 
 namespace released_row {
 enum Cell : size_t {
-  kOwnerCount = 1,  // what the owner still has
+  kOwnerCount = 1,  // the count that the owner has left
   kHoldCount,
   kFreed,
   kKeptFor,    // ms
@@ -134,22 +135,22 @@ enum Cell : size_t { kLeaseLeft = 1, kMaxHoldLeft, kCells };  // ms; -1: none
 inline constexpr absl::string_view kShape = "ntt";
 }  // namespace renewed_row
 
-// What renew_batch.lua says of each lock, one after the other, but of those that were renewed as
-// the daemon knew them: nothing.
+// The cells that renew_batch.lua returns for each lock, in one flat list. A lock that was renewed
+// by its known record has none.
 namespace renewal_cell {
 enum Cell : size_t {
   kWhich,  // counted from 0
   kRow,    // three cells of a row: renewed_row, gone_row, refused_row, or a code and two 0
-  // Of a hold that ends with its key, for the daemon to know its record; else 0:
+  // For a hold that ends with its key, these let the daemon know its record. Otherwise they are 0.
   kGranted = 4,
-  kLease,   // as it stands there
+  kLease,   // as in the record
   kFields,  // how many the lock has
   kCells
 };
 }  // namespace renewal_cell
 
 namespace refused_row {
-enum Cell : size_t { kWords = 1, kMaybeApplied, kCells };  // the server's words
+enum Cell : size_t { kWords = 1, kMaybeApplied, kCells };  // the server's error
 inline constexpr absl::string_view kShape = "nsb";
 }  // namespace refused_row
 
@@ -159,7 +160,7 @@ enum Cell : size_t {
   kOverIn,  // ms; -1: never
   kHolders,
   kMode,
-  kMore,  // after which hold to go on; empty: that was all
+  kMore,  // the hold after which to continue; empty: done
   kCells
 };
 inline constexpr absl::string_view kShape = "nntams";
@@ -173,10 +174,10 @@ enum Cell : size_t {
   kMode,
   kLimit,
   kHolds,  // how many there are
-  kMore,   // after whom to go on; empty: that was all
+  kMore,   // the holder after which to continue; empty: done
   kKeptPermits,
   kCells,
-  kLine = kCells,  // places; of one key alone
+  kQueue = kCells,  // the wait queue's entries; not in a listing
   kCellsWithLine
 };
 inline constexpr absl::string_view kShape = "nktamnnsn";
@@ -222,8 +223,8 @@ enum Cell : size_t {
   kMarker,
   kEarly,       // the grace may end early
   kUpToDate,    // the daemon's entry was there, and as new as the data
-  kAge,         // ms for which no replica had been listed: so old the data was
-  kBlind,       // ms for which replicas may have fresh data that are not in the list
+  kAge,         // ms since replicas were last listed: the data's age
+  kBlind,       // ms for which unlisted replicas may have recent data
   kReplicas,    // those that were listed lately, before this call
   kMaxLease,    // ms: the greatest among the daemons
   kAnnouncing,  // ms until the other daemons have read that of this one
@@ -253,11 +254,11 @@ inline constexpr absl::string_view kShape = "nttbtatnnn";
 
 namespace met_row {  // of meet.lua
 enum Cell : size_t {
-  kWholeFor = 1,  // ms in which the server has lost no data
-  kLosses,        // how often before, as text
-  kMaxLease,      // ms: the greatest among the daemons
-  kUnregistered,  // a daemon of a release without shard registries may be running
-  kDoubt,         // why a server that hides an id may have lost data just now; or empty
+  kIntactFor = 1,  // ms in which the server has lost no data
+  kLosses,         // its flush statistics (losses.lua)
+  kMaxLease,       // ms: the greatest among the daemons
+  kUnregistered,   // a daemon of a release without shard registries may be running
+  kDoubt,          // why a server that hides an id may have lost data just now; or empty
   kCells
 };
 inline constexpr absl::string_view kShape = "ntstbs";

@@ -9,7 +9,7 @@
 #include "absl/container/inlined_vector.h"
 #include "absl/strings/str_cat.h"
 #include "src/store/redis/protocol/codec.h"
-#include "src/store/redis/protocol/in_place.h"
+#include "src/store/redis/protocol/in_order.h"
 #include "src/store/redis/protocol/request_name.h"
 
 namespace holdfast::redis {
@@ -19,7 +19,7 @@ using Boolean = StringPacker::Boolean;
 using Option = std::pair<absl::string_view, std::variant<Boolean, int64_t, std::string>>;
 using Options = absl::InlinedVector<Option, 4>;
 
-// Infinite is 0 to the scripts.
+// The scripts read 0 as infinite.
 int64_t MaxHoldMillis(absl::Duration d) {
   return d == absl::InfiniteDuration() ? 0 : std::max<int64_t>(1, Millis(d));
 }
@@ -77,9 +77,9 @@ void PackOptions(const Options& options, StringPacker* out) {
   }
 }
 
-InPlace<StringPacker> PackHold(const HoldRef& hold, absl::string_view op_id, StringPacker* out) {
+InOrder<StringPacker> PackHold(const HoldRef& hold, absl::string_view op_id, StringPacker* out) {
   using namespace request_value;
-  return InPlace(out, kOwner)
+  return InOrder(out, kOwner)
       .Put(kOwner, hold.owner)
       .Put(kHoldField, field::kHold, hold.hold_id)
       .Put(kOpsField, field::kOps, hold.hold_id)
@@ -101,7 +101,7 @@ void PackAcquire(const AcquireOp& op, StringPacker* out) {
   op.note.empty() ? out->Nothing(1) : out->Arg(op.note);
   const operation::Attempt* const attempt = op.attempt();
   const size_t who_length = absl::AlphaNum(op.hold.epoch).size() + 1 + op.hold.session.size();
-  InPlace(out, kOthersWait)
+  InOrder(out, kOthersWait)
       .Put(kOthersWait, Boolean{attempt != nullptr && attempt->others_wait})
       .Put(kKind, static_cast<int64_t>(op.operation.index()))
       .Put(kQueue, static_cast<int64_t>(attempt != nullptr ? attempt->queue : QueueAction::kNone))
@@ -171,7 +171,7 @@ bool FitsFastPath(const StoreRequest& request) {
 }
 
 void EncodeApply(absl::Span<const StoreRequest> requests, const std::string& marker,
-                 const std::string& life, const KeyLayout& layout, StringPacker* packer,
+                 const std::string& instance, const KeyLayout& layout, StringPacker* packer,
                  RespWriter* out) {
   out->Arg(static_cast<int64_t>(1 + requests.size()));
   out->Arg(layout.state_key());
@@ -191,11 +191,11 @@ void EncodeApply(absl::Span<const StoreRequest> requests, const std::string& mar
     }
   }
   packer->Mark();
-  packer->Arg(life);
+  packer->Arg(instance);
   layout.PutQueuePrefix(packer);
   packer->Arg(layout.AliveKey());
   packer->Arg(marker);
-  InPlace(out, apply_arg::kRequests)
+  InOrder(out, apply_arg::kRequests)
       .Put(apply_arg::kRequests, packer->Packed())
       .End(apply_arg::kEnd);
 }

@@ -3,40 +3,40 @@
 
 #include "absl/strings/str_cat.h"
 #include "src/base/limits.h"
-#include "src/store/redis/protocol/in_place.h"
+#include "src/store/redis/protocol/in_order.h"
 #include "src/store/redis/protocol/request_words.h"
 
 namespace holdfast::redis {
 namespace {
 
-// What the script compares; `before`: the one that was packed before.
+// Packs what the fast path compares. `before` is the previous renewal of the call.
 void EncodeKnown(const Renewal& renewal, int64_t from, const Renewal* before, StringPacker* out) {
   using namespace renew_value;
   const RenewOp& op = *renewal.op;
   renewal.known.Spell(op.hold, [out](const auto&... parts) {
-    InPlace(out, kKnown).Put(kKnown, parts...).End(kTill);
+    InOrder(out, kKnown).Put(kKnown, parts...).End(kTill);
   });
   if (before != nullptr && before->op->lease == op.lease) {
     out->Nothing(1);
   } else {
-    InPlace(out, kTill).Put(kTill, absl::StrCat(DeadlineOf(op, from))).End(kFields);
+    InOrder(out, kTill).Put(kTill, absl::StrCat(DeadlineOf(op, from))).End(kFields);
   }
   if (before != nullptr && before->known.fields == renewal.known.fields) {
     out->Nothing(1);
   } else {
-    InPlace(out, kFields).Put(kFields, int64_t{renewal.known.fields}).End(kCount);
+    InOrder(out, kFields).Put(kFields, int64_t{renewal.known.fields}).End(kCount);
   }
 }
 
-// What it needs where it cannot do with that.
+// Packs what the general path needs in addition.
 void EncodeRest(const Renewal& renewal, StringPacker* out) {
   using namespace renew_rest;
   const RenewOp& op = *renewal.op;
-  InPlace(out, kOwner).Put(kOwner, op.hold.owner).End(kLease);
+  InOrder(out, kOwner).Put(kOwner, op.hold.owner).End(kLease);
   if (renewal.known.granted != 0) return out->Nothing(kCount - kLease);
-  InPlace(out, kLease).Put(kLease, Millis(op.lease)).Put(kWho, WhoOf(op.hold)).End(kAgreedCount);
+  InOrder(out, kLease).Put(kLease, Millis(op.lease)).Put(kWho, WhoOf(op.hold)).End(kAgreedCount);
   if (!op.agreed.has_value()) return out->Nothing(kCount - kAgreedCount);
-  InPlace(out, kAgreedCount)
+  InOrder(out, kAgreedCount)
       .Put(kAgreedCount, int64_t{op.agreed->count})
       .Put(kAgreedToken, op.agreed->token)
       .End(kCount);
@@ -58,13 +58,13 @@ std::string CalmOf(absl::string_view marker, const KeyLayout& layout) {
   return absl::StrCat(marker.substr(0, std::min(end, kOfServer)), marker.substr(end));
 }
 
-void EncodeBeat(const std::string& marker, const std::string& life, const KeyLayout& layout,
+void EncodeBeat(const std::string& marker, const std::string& instance, const KeyLayout& layout,
                 RespWriter* out) {
   out->Arg(int64_t{1});
   out->Arg(layout.state_key());
-  InPlace(out, call_arg::kMarker)
+  InOrder(out, call_arg::kMarker)
       .Put(call_arg::kMarker, marker)
-      .Put(beat_arg::kLife, life)
+      .Put(beat_arg::kInstance, instance)
       .End(beat_arg::kEnd);
 }
 
@@ -75,9 +75,9 @@ void EncodeRegistry(const std::string& marker, const RegistryCall& call, const K
   out->Arg(layout.state_key());
   out->Arg(layout.DaemonsKey());
   out->Arg(layout.ReplicasKey());
-  InPlace(out, call_arg::kMarker)
+  InOrder(out, call_arg::kMarker)
       .Put(call_arg::kMarker, marker)
-      .Put(registry_arg::kLife, call.life)
+      .Put(registry_arg::kInstance, call.instance)
       .Put(registry_arg::kReclaimed, call.reclaimed ? kYes : "")
       .Put(registry_arg::kLeaves, call.leaves.has_value() ? absl::StrCat(Millis(*call.leaves)) : "")
       .Put(registry_arg::kReset, absl::StrCat(call.reset))
@@ -91,7 +91,7 @@ void EncodeForce(const ForceOp& op, const std::string& after, const std::string&
   out->Arg(layout.state_key());
   layout.PutLockKey(op.name, out);
   const bool bounded = op.within != absl::InfiniteDuration();
-  InPlace(out, call_arg::kMarker)
+  InOrder(out, call_arg::kMarker)
       .Put(call_arg::kMarker, marker)
       .Put(force_arg::kHoldId, op.hold_id)
       .Put(force_arg::kImmediate, op.immediate ? kYes : "")
@@ -105,7 +105,7 @@ void EncodeForce(const ForceOp& op, const std::string& after, const std::string&
 void EncodeWatch(const std::string& marker, const KeyLayout& layout, RespWriter* out) {
   out->Arg(int64_t{1});
   out->Arg(layout.state_key());
-  InPlace(out, call_arg::kMarker)
+  InOrder(out, call_arg::kMarker)
       .Put(call_arg::kMarker, marker)
       .Put(watch_arg::kSpan, Millis(limits::kWatchSpan))
       .End(watch_arg::kEnd);
@@ -125,7 +125,7 @@ void EncodeRenew(absl::Span<const Renewal> renewals, int64_t from, const std::st
   for (const Renewal& renewal : renewals) {
     using namespace renew_value;
     layout.PutLockKey(renewal.op->hold.name, out);
-    InPlace(&packers->ops, kHold).Put(kHold, field::kHold, renewal.op->hold.hold_id).End(kKnown);
+    InOrder(&packers->ops, kHold).Put(kHold, field::kHold, renewal.op->hold.hold_id).End(kKnown);
     if (renewal.known.granted != 0) {
       EncodeKnown(renewal, from, before, &packers->ops);
       before = &renewal;
@@ -134,7 +134,7 @@ void EncodeRenew(absl::Span<const Renewal> renewals, int64_t from, const std::st
     }
     EncodeRest(renewal, &packers->rest);
   }
-  InPlace(out, call_arg::kMarker)
+  InOrder(out, call_arg::kMarker)
       .Put(call_arg::kMarker, marker)
       .Put(renew_arg::kKnown, packers->ops.Packed())
       .Put(renew_arg::kRest, packers->rest.Packed())
@@ -145,13 +145,13 @@ void EncodeLook(absl::Span<const KeyName> names, size_t max_holders, const std::
                 const KeyLayout& layout, RespWriter* out) {
   out->Arg(static_cast<int64_t>(names.size()));
   for (const KeyName& name : names) layout.PutLockKey(name, out);
-  using namespace look_arg;
-  auto args = InPlace(out, kMaxHolders)
+  using namespace inspect_arg;
+  auto args = InOrder(out, kMaxHolders)
                   .Put(kMaxHolders, static_cast<int64_t>(max_holders))
                   .Put(kState, layout.state_key());
   if (after == nullptr) return args.End(kEndOfList);
   args.Put(kAfter, *after)
-      .Put(kLine, layout.LineKey(names[0]))
+      .Put(kQueue, layout.LineKey(names[0]))
       .Put(kAlive, layout.AliveKey())
       .End(kEnd);
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Requests as script calls, and the scripts' answers as results. Pure: no
-// connection, no clock.
+// Encodes store requests as script calls, and decodes the scripts' responses into results. It is
+// pure: no connection, no clock.
 #pragma once
 
 #include <cstdint>
@@ -27,8 +27,8 @@ using Result = decltype(StoreReply::result);
 
 // ---- Encoding: what follows "EVALSHA <sha>" ----
 
-// How many arguments EncodeX writes.
-// The count of keys, the keys, and the arguments up to `end`, which count from 1.
+// How many arguments each Encode function writes: the number of keys, the keys, and the arguments
+// before `end`, which count from 1.
 inline constexpr size_t CallArgs(size_t keys, size_t end) { return 1 + keys + (end - 1); }
 inline size_t ApplyArgs(size_t ops) { return CallArgs(1 + ops, apply_arg::kEnd); }
 inline constexpr size_t kForceArgs = CallArgs(2, force_arg::kEnd);
@@ -37,13 +37,13 @@ inline constexpr size_t kBeatArgs = CallArgs(1, beat_arg::kEnd);
 inline constexpr size_t kRegistryArgs = CallArgs(registry_key::kEnd - 1, registry_arg::kEnd);
 inline size_t RenewArgs(size_t ops) { return CallArgs(1 + ops, renew_arg::kEnd); }
 inline size_t LookArgs(size_t names, bool one) {
-  return CallArgs(names, one ? look_arg::kEnd : look_arg::kEndOfList);
+  return CallArgs(names, one ? inspect_arg::kEnd : inspect_arg::kEndOfList);
 }
 
 // Rounded up.
 int64_t Millis(absl::Duration d);
 
-// What a hold's record says of its session.
+// The epoch and session, as a hold's record has them.
 std::string WhoOf(const HoldRef& hold);
 
 // What calm() in fast.lua expects. In a cluster that is the marker. Otherwise it is the value of
@@ -51,25 +51,25 @@ std::string WhoOf(const HoldRef& hold);
 // opening, a time in us, is nearly unique by itself.
 std::string CalmOf(absl::string_view marker, const KeyLayout& layout);
 
-// What goes through apply.lua: acquires, releases, and what looks after lines.
+// Whether apply.lua carries it out: acquires, releases and changes to wait queues.
 bool IsApplied(const StoreRequest& request);
 
 // Whether the fast path serves such a request, provided that its key is uncontended.
 bool FitsFastPath(const StoreRequest& request);
 
-// The record that the grant of a free key writes for a hold that can end with its key; nothing
-// where another one is written. `granted`: when that is, ms by the server's clock.
+// The record that the grant of a free key writes, if the hold can end with its key; otherwise an
+// empty one. `granted`: the time of the grant, in ms by the server's clock.
 KnownRecord RecordOfGrant(const AcquireOp& op, int64_t granted);
 
-// `requests` are carried out in their order in one step. `life` is the daemon's.
+// `requests` are carried out in order, atomically. `instance` names the daemon in wait queues.
 void EncodeApply(absl::Span<const StoreRequest> requests, const std::string& marker,
-                 const std::string& life, const KeyLayout& layout, StringPacker* packer,
+                 const std::string& instance, const KeyLayout& layout, StringPacker* packer,
                  RespWriter* out);
-void EncodeBeat(const std::string& marker, const std::string& life, const KeyLayout& layout,
+void EncodeBeat(const std::string& marker, const std::string& instance, const KeyLayout& layout,
                 RespWriter* out);
 // See registry_arg.
 struct RegistryCall {
-  std::string life;
+  std::string instance;
   bool reclaimed = false;
   std::optional<absl::Duration> leaves;
   int64_t reset = 0;
@@ -79,28 +79,29 @@ void EncodeRegistry(const std::string& marker, const RegistryCall& call, const K
                     RespWriter* out);
 void EncodeForce(const ForceOp& op, const std::string& after, const std::string& marker,
                  const KeyLayout& layout, RespWriter* out);
-// Somebody watches, for limits::kWatchSpan.
+// Announces for limits::kWatchSpan that this daemon watches.
 void EncodeWatch(const std::string& marker, const KeyLayout& layout, RespWriter* out);
 struct Renewal {
   const RenewOp* op = nullptr;
-  KnownRecord known;  // nothing: or it cannot be used
+  KnownRecord known;  // empty if it is unknown or cannot be used
 };
 struct RenewalPackers {
   StringPacker ops;
   StringPacker rest;
 };
-// `from`: what the server's clock should say, ms; 0 where that is not known, and no record.
+// `from`: the predicted time of the server's clock, in ms. It is 0 if that is unknown, and no known
+// record is used then.
 void EncodeRenew(absl::Span<const Renewal> renewals, int64_t from, const std::string& marker,
                  const KeyLayout& layout, RenewalPackers* packers, RespWriter* out);
-// The deadline of one that uses a known record.
+// The deadline of a renewal that uses a known record.
 int64_t DeadlineOf(const RenewOp& op, int64_t from);
-// `after`: of one key alone, after which holder to go on; null: of each key of a list.
+// `after`: for a single key, the holder after which to continue; null for a listing.
 void EncodeLook(absl::Span<const KeyName> names, size_t max_holders, const std::string* after,
                 const KeyLayout& layout, RespWriter* out);
 
 // ---- Decoding ----
 
-// What the answer to a call says before its results.
+// The part of a call's response that precedes its requests' results.
 struct Outcome {
   enum class Kind {
     kDone,
@@ -111,48 +112,48 @@ struct Outcome {
   Kind kind = Kind::kMalformed;
   int64_t now_ms = 0;  // the server's clock, since 1970
   absl::Duration grace;
-  bool watched = false;       // somebody watches
-  bool keys_watched = false;  // a key of this call, if it is one of apply.lua
-  // kDone: what is answered to each request.
+  bool watched = false;       // some daemon watches
+  bool keys_watched = false;  // a key of this call is watched; only from apply.lua
+  // kDone: the row of each request.
   const redisReply& Row(size_t i) const;
   absl::Span<redisReply* const> rows;
-  // In their place, from a fast path: the last request's row. A token then gives the time, too.
+  // A fast path returns only the last request's row. If that is a token, it also gives the time.
   const redisReply* alone = nullptr;
   bool handoff = false;  // with `alone`: the release in front of that request has freed the key
 };
 Outcome DecodeOutcome(const redisReply& reply, size_t requests);
 
-// A row that is a number other than 0.
-bool SaysYes(const redisReply& row);
+// Whether the row is a number other than 0.
+bool IsTrue(const redisReply& row);
 
-// `row` answers `op`: a number alone leaves out what follows from it. All cells of a row are there,
-// and in range, or the result is Unexpected().
+// `row` is the response to `op`. A bare number omits what follows from the request. A missing or
+// invalid cell gives Unexpected().
 Result DecodeAcquire(const redisReply& row, const AcquireOp& op);
 Result DecodeRelease(const redisReply& row);
-// `more`: after which hold to go on; null: that is not asked.
+// Unless it is null, `more` gets the hold after which to continue.
 Result DecodeForce(const redisReply& reply, std::string* more = nullptr);
 
-// The answer to a call of renewals.
+// The response to a call of renewals.
 struct RenewOutcome {
   Outcome call;      // without rows
   int64_t from = 0;  // as the call had it
-  // Of each renewal its cells (renewal_cell); none: it was done by its known record.
+  // Each renewal's cells (renewal_cell); none if it was renewed by its known record.
   std::vector<absl::Span<redisReply* const>> renewals;
 };
 RenewOutcome DecodeRenewOutcome(const redisReply& reply, size_t ops);
-// Of the cells of a row.
+// `row` is the result of RowOfRenewal().
 Result DecodeRenewal(absl::Span<redisReply* const> row);
 inline absl::Span<redisReply* const> RowOfRenewal(absl::Span<redisReply* const> cells) {
   return cells.subspan(renewal_cell::kRow, renewed_row::kCells);
 }
-// What the other cells and the result say of the record.
+// The hold's record, from the other cells and the result.
 KnownRecord DecodeRecord(absl::Span<redisReply* const> cells, const Result& result, int64_t now_ms);
-// One that was done by its known record.
+// The result of a renewal that was done by its known record.
 Renewed RenewedAsKnown(const RenewOp& op, int64_t from, int64_t now_ms, const KnownRecord& record);
 
-// One row of inspect.lua. `more`: after which holder to go on; empty: those were all.
-using LookedAt = std::variant<KeyReport, StoreFailure>;
-LookedAt DecodeReport(const redisReply& reply, KeyName name, std::string* more = nullptr);
+// One row of inspect.lua. `more` gets the holder after which to continue; empty: done.
+using Inspected = std::variant<KeyReport, StoreFailure>;
+Inspected DecodeReport(const redisReply& reply, KeyName name, std::string* more = nullptr);
 
 // ---- Errors ----
 
@@ -164,14 +165,15 @@ enum class ErrorKind {
   kOther,
 };
 ErrorKind KindOfError(absl::string_view message);
-// Whether a whole call that was answered so did nothing: the server looks before it runs a script.
+// Whether a call with this error did nothing, because the server checks for it before it runs a
+// script.
 bool SaysSoBeforeAll(absl::string_view message);
-// What the server does not do for now, in its words: kRefused, kOutOfMemory, or where another
-// connection may find it fit, kUnreachable.
+// A temporary failure with the server's message: kRefused, kOutOfMemory, or kUnreachable if a new
+// connection may succeed.
 StoreFailure Refusal(absl::string_view message, bool maybe_applied);
 
 StoreFailure NoLock();
-// For an answer of a kind or shape that is not known: kOther, maybe applied. To be logged.
+// For a response of an unknown kind or shape: kOther, maybe applied. The caller logs it.
 StoreFailure Unexpected(const redisReply& reply);
 
 }  // namespace holdfast::redis

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The half of codec.h that reads answers. Each kind of row has cells of its own (answer_words.h);
-// one of a kind or shape that is not known here is Unexpected, and nothing of it is used.
+// The part of codec.h that decodes responses. Each kind of row has its own cells (answer_words.h).
+// A row of an unknown kind or shape gives Unexpected(), and nothing of it is used.
 #include <hiredis/hiredis.h>
 
 #include <algorithm>
@@ -20,7 +20,7 @@
 namespace holdfast::redis {
 namespace {
 
-// -1 is infinite from the scripts.
+// The scripts write -1 for infinite.
 absl::Duration FromMillis(int64_t ms) {
   return ms < 0 ? absl::InfiniteDuration() : absl::Milliseconds(ms);
 }
@@ -35,7 +35,7 @@ std::string Text(const redisReply& row, size_t i) {
 }
 Mode ModeAt(const redisReply& row, size_t i) { return static_cast<Mode>(Int(row, i)); }
 
-// The code of a row, or of an answer that is a number alone; -1: it has none.
+// The code of a row or of a bare number; -1 if it has none.
 int64_t ReplyCode(const redisReply& reply) {
   const redisReply* code = &reply;
   if (reply.type == REDIS_REPLY_ARRAY && reply.elements > 0) code = reply.element[kCodeCell];
@@ -57,8 +57,8 @@ std::optional<std::vector<HolderState>> DecodeHolders(const redisReply& rows, Mo
   return holders;
 }
 
-// Places as the line has them: the daemon, a byte 31, and a number. What is none was put there by
-// somebody else.
+// A wait queue's entries are the daemon, byte 31 and a number. Anything else was written by another
+// program.
 std::vector<Place> DecodeLine(const redisReply& places) {
   std::vector<Place> line;
   for (size_t i = 0; i < places.elements; ++i) {
@@ -90,7 +90,7 @@ StoreFailure DecodeFailure(const redisReply& row) {
   if (ReplyCode(row) == answer::kRefused && HasCells(row, refused_row::kShape)) {
     return Refusal(Text(row, refused_row::kWords), Flag(row, refused_row::kMaybeApplied));
   }
-  if (!HasCells(row, kBare)) return Unexpected(row);
+  if (!HasCells(row, kCodeOnly)) return Unexpected(row);
   switch (ReplyCode(row)) {
     case answer::kNoLock:
       return NoLock();
@@ -184,7 +184,7 @@ Outcome DecodeOutcome(const redisReply& reply, size_t requests) {
   return outcome;
 }
 
-bool SaysYes(const redisReply& row) { return row.type == REDIS_REPLY_INTEGER && row.integer != 0; }
+bool IsTrue(const redisReply& row) { return row.type == REDIS_REPLY_INTEGER && row.integer != 0; }
 
 Result DecodeAcquire(const redisReply& row, const AcquireOp& op) {
   if (IsToken(row)) return FreshGrant(op, row.integer);
@@ -201,7 +201,7 @@ Result DecodeAcquire(const redisReply& row, const AcquireOp& op) {
     case answer::kBusy:
       return DecodeBusy(row);
     case answer::kReentryRefused:
-      return HasCells(row, kBare) ? Result(ReentryRefused{}) : Unexpected(row);
+      return HasCells(row, kCodeOnly) ? Result(ReentryRefused{}) : Unexpected(row);
     case answer::kHoldGone:
       return DecodeGone(row);
     case answer::kInGrace:
@@ -219,7 +219,7 @@ Result DecodeAcquire(const redisReply& row, const AcquireOp& op) {
 Result DecodeRelease(const redisReply& row) {
   const int64_t code = ReplyCode(row);
   if (row.type == REDIS_REPLY_INTEGER) {
-    // Nothing more to say of it.
+    // The code has no cells.
     if (code == answer::kReleased) {
       return Released{0, 0, true, absl::ZeroDuration()};
     }
@@ -313,7 +313,7 @@ Result DecodeRenewal(absl::Span<redisReply* const> cells) {
   }
 }
 
-LookedAt DecodeReport(const redisReply& reply, KeyName name, std::string* more) {
+Inspected DecodeReport(const redisReply& reply, KeyName name, std::string* more) {
   if (ReplyCode(reply) == answer::kNoLock || ReplyCode(reply) == answer::kRefused)
     return DecodeFailure(reply);
   using namespace report_row;
@@ -326,13 +326,13 @@ LookedAt DecodeReport(const redisReply& reply, KeyName name, std::string* more) 
   report.mode = ModeAt(reply, kMode);
   report.limit = Count(reply, kLimit);
   report.holds = Count(reply, kHolds);
-  report.reserved = ReplyCode(reply) == look::kReserved;
+  report.reserved = ReplyCode(reply) == key_state::kReserved;
   report.kept_permits = Count(reply, kKeptPermits);
   auto holders = DecodeHolders(*reply.element[kHolders], report.mode);
   if (!holders.has_value()) return Unexpected(reply);
   report.holders = *std::move(holders);
   if (more != nullptr) *more = Text(reply, kMore);
-  if (with_line) report.line = DecodeLine(*reply.element[kLine]);
+  if (with_line) report.line = DecodeLine(*reply.element[kQueue]);
   return report;
 }
 
@@ -355,14 +355,15 @@ ErrorKind KindOfError(absl::string_view message) {
 }
 
 bool SaysSoBeforeAll(absl::string_view message) {
-  // These are said of a script's first write.
-  if (absl::StartsWith(message, "HOLDFAST ")) return true;  // in our scripts' own words
+  // Redis returns these errors for a script's first write.
+  if (absl::StartsWith(message, "HOLDFAST ")) return true;  // raised by the scripts themselves
   for (absl::string_view word : {"NOREPLICAS ", "MISCONF "}) {
     if (absl::StartsWith(message, word) || absl::StrContains(message, absl::StrCat(": -", word))) {
       return true;
     }
   }
-  // Of the call; else of a command inside the script, whatever was done before it.
+  // These refuse the whole call. Others come from a command inside the script, which may have
+  // written before.
   return absl::StartsWith(message, "NOPERM ") && !absl::StrContains(message, "script");
 }
 

@@ -50,7 +50,7 @@ std::vector<std::string> MakeTags() {
       }
     }
   }
-  return tags;  // not reached: a test looks at each
+  return tags;  // not reached: a test checks every slot
 }
 
 }  // namespace

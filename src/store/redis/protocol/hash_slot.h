@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The hash slots of Redis Cluster: which one a key is in, and a tag for each, so that something can
-// be put there.
+// The hash slots of Redis Cluster: the slot of a key, and for each slot a hash tag that puts a key
+// there.
 // https://redis.io/docs/latest/operate/oss_and_stack/reference/cluster-spec/#key-distribution-model
 #pragma once
 
@@ -15,10 +15,12 @@ namespace holdfast::redis {
 inline constexpr int kHashSlots = 16384;
 inline constexpr int kNoSlot = -1;
 
-// Of what stands between the first '{' and the next '}', where that is something; else of all.
+// Hashes the text between the first '{' and the next '}' if it is not empty, and else the whole
+// key.
 int SlotOf(absl::string_view key);
 
-// "{abc}": in front of anything, it puts that into the slot. All are equally long.
+// A tag such as "{abc}", which puts a key into the slot if it is the key's first. All tags are
+// equally long.
 inline constexpr size_t kTagBytes = 5;
 const std::string& TagOf(int slot);
 

@@ -118,7 +118,7 @@ std::optional<KeyName> KeyLayout::NameOf(absl::string_view lock_key) const {
 }
 
 std::string KeyLayout::LineKey(const KeyName& name) const {
-  return absl::StrCat(prefix_, beside::kLine, TagOf(name), name.ns, ":", name.key);
+  return absl::StrCat(prefix_, beside::kQueue, TagOf(name), name.ns, ":", name.key);
 }
 
 std::string KeyLayout::AliveKey() const {

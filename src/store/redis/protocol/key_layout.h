@@ -1,53 +1,50 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What lies in Redis, and under which names. This is the one description of it; words.cc says by
-// which names the scripts know the marks below.
-//   <prefix><namespace>:<key>        a hash: the lock (field)
-//   <prefix>#ends:<namespace>:<key>  a sorted set: the index of a key that many hold. #h<hold id>
-//                                    by its deadline; each owner, and each #k<hold id>, by minus
-//                                    the time until which its part of the key is taken
-//   <prefix>#state                   a hash: what is true of all (state_field)
-//   <prefix>#line:<namespace>:<key>  a sorted set: who waits for it. Places in their order: the
-//                                    daemon's life, byte 31, a number
-//   <prefix>#alive                   a hash: which daemons live, of those with places in lines, and
-//                                    when each was last heard; negative: it did not claim a key
-//                                    then
-//   <prefix>#daemons                 a hash: which lives of daemons may hold something, and until
-//                                    when, by what they have written so far; then the opening
-//                                    (state_field) in whose grace it has reclaimed all it held, or
-//                                    "stopped"
-//   <prefix>#replicas                a hash: address and port of each replica that was lately
-//                                    listed, and when last (replicas_field has the others)
+// Every key, field and channel that the store uses in Redis. scripting/words.cc has the names by
+// which the scripts know the constants below.
+//   <prefix><namespace>:<key>        a hash: the lock (see `field`)
+//   <prefix>#ends:<namespace>:<key>  a sorted set: the index of a key with many holds. #h<hold id>
+//                                    is scored by its deadline. Each owner, and each #k<hold id>,
+//                                    is scored by minus the time until which its permit is taken
+//   <prefix>#state                   a hash: what all locks share (see `state_field`)
+//   <prefix>#line:<namespace>:<key>  a sorted set: the key's wait queue. An entry is the daemon
+//                                    instance, byte 31 and a number
+//   <prefix>#alive                   a hash: the last heartbeat of each daemon that has queue
+//                                    entries; negative if it failed to claim a key at that time
+//   <prefix>#daemons                 a hash: the failover registry. For each daemon instance, until
+//                                    when it may hold locks; then the opening (see `state_field`)
+//                                    in whose grace period it has reclaimed them, or "stopped"
+//   <prefix>#replicas                a hash: the address and port of each recently listed replica,
+//                                    and when it was last listed (also see `replicas_field`)
 //   <prefix>#fleet:<table>           a hash, and with ":expiries" appended a sorted set: one table
 //                                    of the directory (directory.lua)
-//   <prefix>#free:<namespace>:<key>  the channel that tells of its release, while somebody waits:
-//                                    the daemon that the key is kept for, or nothing. With byte 31
-//                                    and a daemon's life appended, the same for that daemon alone
-//   <prefix>#forced                  the channel that tells the daemons of an operator who ended
-//                                    holds, or fixed their end: which (nothing: all), byte 31, and
-//                                    the lock's key
+//   <prefix>#free:<namespace>:<key>  the channel for the key's releases while it has waiters. A
+//                                    message is the daemon that the key is reserved for, or empty.
+//                                    With byte 31 and a daemon instance appended, it is that
+//                                    daemon's own channel
+//   <prefix>#forced                  the channel for force-releases. A message is the hold id
+//                                    (empty: all holds), byte 31 and the lock's key
 //   <prefix>#watch                   the start of the channels of watches (watch_channels.h)
-// Redis' channels know no databases: in another than 0 they begin with '#' and its number after the
-// prefix (#1#free:..., #1#watch).
+// Redis's channels are shared by all databases. So in a database other than 0, they have '#' and
+// its number after the prefix (#1#free:..., #1#watch).
 // An empty prefix serves the namespace "default" only: the lock is just <key> (which then may not
 // begin with '#'), the state is #holdfast:state, and so are #holdfast:alive, #holdfast:daemons and
 // #holdfast:replicas; the others are
 // #ends:default:<key>, #line:default:<key>, #free:default:<key>, #forced and #watch.
 //
-// In a cluster what lies beside the locks is there for each hash slot in use, and has the slot's
-// tag (hash_slot.h) after its mark: #state{abc}, #alive{abc}, #line:{abc}<namespace>:<key>. So it
-// moves with the locks, which keep their plain names. #node{abc} is a hash about the server itself
+// In a cluster, each hash slot in use has its own copy of the other keys, with the slot's tag
+// (hash_slot.h) in their names: #state{abc}, #alive{abc}, #line:{abc}<namespace>:<key>. So they
+// move with the locks, which keep their plain names. #node{abc} is a hash about the server itself
 // (node_field), in the first slot that it has. #forced@<node> and #watch@<node> are channels of one
 // node, whose scripts publish there; cluster/ has more. #shard{abc} (state_field and shard_field),
 // #daemons{abc} and #replicas{abc} are the failover registry of a shard, in its anchor slot
 // (cluster/topology.h); all three expire. #layout{abc}, in a few fixed slots, is a string that
 // expires too (cluster/layout_record.h).
 //
-// Times are ms since 1970 by the server's clock. A hash with one field that does not begin with '#'
-// and a whole number in it, and no #h, is the lock of a program that uses the layout directly.
-// Anything else under a lock's key is no lock and is not touched: fields with a '#' that are not
-// listed here, and numbers that are none, or greater than what they count (a token from 2^53 on, a
-// count from a million on).
+// Times are ms since 1970 by the server's clock. A hash without #h, whose one field does not begin
+// with '#' and has an integer, is the lock of another program that uses this layout. Anything else
+// under a lock's key is not a lock, and is left alone: fields with '#' that are not listed here,
+// values that should be numbers and are not, a token from 2^53 on, or a count from a million on.
 #pragma once
 
 #include <optional>
@@ -62,8 +59,8 @@
 
 namespace holdfast::redis {
 
-// What the names of all but the locks have after the prefix; those that say "bare" are whole names
-// where it is empty.
+// What follows the prefix in the names of all keys and channels other than locks. The "Bare" ones
+// are the whole names if the prefix is empty.
 namespace beside {
 inline constexpr absl::string_view kState = "#state";
 inline constexpr absl::string_view kStateBare = "#holdfast:state";
@@ -82,18 +79,18 @@ inline constexpr absl::string_view kShardBare = "#holdfast:shard";
 inline constexpr absl::string_view kDirectory = "#fleet";
 inline constexpr absl::string_view kDirectoryBare = "#holdfast:fleet";
 inline constexpr absl::string_view kEnds = "#ends:";
-inline constexpr absl::string_view kLine = "#line:";
+inline constexpr absl::string_view kQueue = "#line:";
 inline constexpr absl::string_view kFree = "#free:";
 inline constexpr absl::string_view kForced = "#forced";
 inline constexpr absl::string_view kWatch = "#watch";
 }  // namespace beside
 inline constexpr absl::string_view kDefaultNamespace = "default";
 
-// What a channel's name has after the prefix: kFree, or kForced or kWatch, which in a cluster are
-// there for each `node`; as that database has it.
+// What follows the prefix in the name of a channel: `beside` is kFree, kForced or kWatch. It
+// includes the database, and in a cluster the `node` of the last two.
 std::string ChannelMark(absl::string_view beside, int database, absl::string_view node = "");
 
-// The fields of a lock's hash. Without a mark: an owner, and how often he has the key.
+// The fields of a lock's hash. A field without '#' is an owner, and its value the hold count.
 namespace field {
 inline constexpr absl::string_view kMark = "#";    // what the others begin with
 inline constexpr absl::string_view kHold = "#h";   // and a hold id: its record
@@ -101,70 +98,73 @@ inline constexpr absl::string_view kOps = "#o";    // and a hold id: its last op
                                                    // by a byte 31 (more below)
 inline constexpr absl::string_view kNote = "#n";   // and a hold id
 inline constexpr absl::string_view kToken = "#t";  // of the owner, or of the readers
-// In front of the readers' token: several servers are to agree on it, and until then nobody joins.
+// In front of the readers' token: the servers of a Redlock have yet to agree on it, and no reader
+// may join.
 inline constexpr absl::string_view kTokenIsOpen = "0";
-inline constexpr absl::string_view kWaits = "#w";  // somebody waits
-inline constexpr absl::string_view kKept = "#k";   // until when the key is kept back; with a hold
-                                                   // id: until when the permit of a hold that is
-                                                   // over counts as taken
-inline constexpr absl::string_view kReserved = "#r";  // the daemon that it is kept for
+inline constexpr absl::string_view kWaits = "#w";  // the key has waiters
+// The end of a minimum hold or release delay; with a hold id: until when an ended hold's permit
+// counts as taken.
+inline constexpr absl::string_view kKept = "#k";
+inline constexpr absl::string_view kReserved = "#r";  // the daemon that the key is reserved for
 inline constexpr absl::string_view kDelay = "#d";     // release delay of one owner's key, ms
 inline constexpr absl::string_view kMode = "#m";      // several may hold it: mode_mark
-inline constexpr absl::string_view kWriter = "#x";    // until when nobody joins, since one waits to
-                                                      // have the key alone
-inline constexpr absl::string_view kCrowd = "#c";     // there is an index, and so many holds in it
-inline constexpr absl::string_view kIds = "#i";       // and an owner: the ids of his holds, between
-                                                      // bytes 31; where there is an index
+// Until when no holder may join, because a writer waits.
+inline constexpr absl::string_view kWriter = "#x";
+inline constexpr absl::string_view kCrowd = "#c";  // there is an index, with this many holds
+// Followed by an owner: its hold ids, separated by byte 31; only with an index.
+inline constexpr absl::string_view kIds = "#i";
 
-// The record of a hold has, between bytes 31: count, granted at, lease, max hold (0: none), min
-// hold, epoch, session; lease, max hold and min hold are counted from the grant. So it stays below
-// the 64 bytes up to which Redis keeps a hash compact (less memory, less time). A record where
-// several may hold the key begins with this letter, has the release delay and a permit's number (or
-// 0) before the epoch, and the owner at the end: a daemon that knows exclusive locks only finds no
-// lock there, instead of a writer.
+// A hold's record has these values, separated by byte 31: count, time of the grant, lease, max hold
+// (0: none), min hold, epoch, session. Lease, max hold and min hold count from the grant. That
+// keeps it below 64 bytes, up to which Redis stores a hash compactly, which saves memory and time.
+// The record of a reader or permit begins with this letter. It has the release delay and the
+// permit's number (or 0) before the epoch, and the owner at the end. A daemon that knows only
+// exclusive locks then finds no lock there, instead of a writer.
 inline constexpr absl::string_view kRecordOfSeveral = "m";
 
-// Among the op ids one that was undone is empty. Of a bare lease other daemons may run a command,
-// too, so after an op there may stand a byte 30, the attempt that took it (its hold id) where that
-// is not the hold's own, or nothing where others were told of it as well, and a byte 31. To a
-// daemon that does not know this it is an op that nobody asks for.
+// An op id that was undone is empty. Other daemons can run a sessionless command too, so its op may
+// be followed by byte 30, a hold id and byte 31. The hold id names the attempt that acquired it, if
+// that is not the hold's own, and is empty if other attempts got the grant as well. A daemon that
+// does not know this form sees an op that no request names.
 }  // namespace field
 
-// A lease in a record that begins with this digit is of the only hold of a key: it ends when the
-// key does, and by that lease at the latest, so its renewals need not write it. Who adds to such a
-// key, or changes the record, writes down when it ends.
+// A lease that begins with this digit belongs to a key's only hold. The hold ends when the key
+// expires, and with that lease at the latest, so renewals need not rewrite the record. A script
+// that adds a hold or changes the record writes the real end.
 namespace lease_mark {
 inline constexpr absl::string_view kEndsWithKey = "0";
 }
 
-// Modes, in a hash; a limited one (src/base/lock_modes.h) has its limit
-// after the letter. EXCLUSIVE has none.
+// The values of field::kMode. A limited mode (src/base/lock_modes.h) has its limit after the
+// letter. EXCLUSIVE has no value.
 namespace mode_mark {
 inline constexpr absl::string_view kShared = "s";
 inline constexpr absl::string_view kPermit = "p";
 }  // namespace mode_mark
 
 namespace state_field {
-inline constexpr absl::string_view kFormat = "format";  // the version of all this
-// The marker: the server's run id and replication id as of the last writer, and which grace period
-// was the last to open, by when that was. So a flush shows that somebody else noticed first.
+inline constexpr absl::string_view kFormat = "format";  // the version of this layout
+// The marker: the server's run id and replication id as of the last writer, and the start time of
+// the last grace period. The time shows a flush that another daemon has noticed first.
 inline constexpr absl::string_view kIncarnation = "inc";
 inline constexpr absl::string_view kOpening = "opening";
 inline constexpr absl::string_view kGrace = "grace";  // until when nothing is granted
 inline constexpr absl::string_view kToken = "token";  // the last one
-// A short form of the marker, if no grace period runs; whoever begins one empties it. So one look
-// shows that a request need not mind the rest of the state. While anybody watches it is empty, or
-// has '@' and kWatchedUntil appended, which keeps daemons up to 0.2.0 off their fast paths.
+// A short form of the marker while no grace period runs. A script that begins one empties it. So
+// one read shows that a request can ignore the rest of the state. While any daemon watches it is
+// empty, or has '@' and kWatchedUntil appended, which keeps daemons up to 0.2.0 off their fast
+// paths.
 inline constexpr absl::string_view kCalm = "calm";
 inline constexpr absl::string_view kMaxLease = "max_lease";  // ms, the greatest among the daemons
 // When the running daemons will have read a raised kMaxLease.
 inline constexpr absl::string_view kMaxLeaseKnown = "max_lease_known";
 // The value, in ms, that all of them know until then.
 inline constexpr absl::string_view kMaxLeaseBefore = "max_lease_before";
-inline constexpr absl::string_view kWatchedUntil = "watch";  // somebody watches
+inline constexpr absl::string_view kWatchedUntil = "watch";  // until when some daemon watches
 // In front of that time: scripts can count subscribers here. Otherwise every key counts as watched.
 inline constexpr absl::string_view kWatchCounted = "0";
-inline constexpr absl::string_view kSwept = "swept";  // when #alive was last cleared of the dead
+// When dead daemons were last removed from #alive.
+inline constexpr absl::string_view kSwept = "swept";
 // "0": the running grace period may end early. Earlier releases wrote the time before which it may
 // not. Empty: it may not.
 inline constexpr absl::string_view kEarly = "early";
@@ -181,15 +181,19 @@ inline constexpr absl::string_view kReplicas = "replicas";
 }  // namespace state_field
 
 namespace replicas_field {
-inline constexpr absl::string_view kOpening = "opening";  // what follows is of that one
-inline constexpr absl::string_view kBlind = "blind";  // until when others may have fresh data, too
-inline constexpr absl::string_view kDated = "dated";  // how new the data was
-inline constexpr absl::string_view kOf = "of";        // the replication id of who listed them
+inline constexpr absl::string_view kOpening = "opening";  // the one that this list belongs to
+// Until when unlisted replicas may have recent data.
+inline constexpr absl::string_view kBlind = "blind";
+// When replicas were last listed before that opening.
+inline constexpr absl::string_view kDated = "dated";
+// The replication id of the primary that listed them.
+inline constexpr absl::string_view kOf = "of";
 }  // namespace replicas_field
 // Of the record of a cluster's node, beside kIncarnation.
 namespace node_field {
-inline constexpr absl::string_view kSince = "since";    // nothing was lost since then
-inline constexpr absl::string_view kLosses = "losses";  // before
+inline constexpr absl::string_view kSince = "since";  // nothing was lost since then
+// The server's flush statistics at that time.
+inline constexpr absl::string_view kLosses = "losses";
 // Until when state_field::kMaxLease in this record is in force, unless a daemon confirms it.
 inline constexpr absl::string_view kMaxLeaseUntil = "max_lease_until";
 // Until when a daemon of a release without shard registries may be running. Such a release is
@@ -211,27 +215,28 @@ inline constexpr absl::string_view kSignedOff = "stopped";
 
 class KeyLayout {
  public:
-  // `node`: the id of a cluster's node; empty: the server is none.
+  // `node`: the server's id in a cluster; otherwise empty.
   explicit KeyLayout(std::string prefix, int database = 0, std::string node = "");
 
-  // The same for what is there for each slot of a cluster: the state, and who lives.
+  // The layout of one hash slot's state and heartbeats.
   KeyLayout OfSlot(int slot) const;
   // The state and registry of the shard whose anchor is this slot.
   KeyLayout OfShard(int anchor) const;
-  // kNoSlot where there are none.
+  // kNoSlot outside a cluster.
   int SlotOf(const KeyName& name) const;
-  // Puts those together that one script call may be about. Answers how many that are at the front.
+  // One script call can access only one slot. These sort names by slot, and count those that share
+  // the first one's.
   void SortBySlot(std::vector<KeyName>& names) const;
   size_t InOneSlot(absl::Span<const KeyName> names) const;
 
   const std::string& state_key() const { return state_key_; }
   bool in_cluster() const { return !node_.empty(); }
 
-  // Why a name cannot be stored under this prefix; empty: it can.
+  // Why a name cannot be stored under this prefix; empty if it can.
   std::string Refusal(const KeyName& name) const;
 
   std::string LockKey(const KeyName& name) const;
-  // As an argument of what `out` writes.
+  // Writes the same as an argument.
   template <typename Writer>
   void PutLockKey(const KeyName& name, Writer* out) const {
     if (prefix_.empty()) return out->Arg(name.key);
@@ -241,14 +246,14 @@ class KeyLayout {
   // that the second gives, counted from 1.
   template <typename Writer>
   void PutQueuePrefix(Writer* out) const {
-    out->Arg(prefix_, beside::kLine, tag_, prefix_.empty() ? kDefaultNamespace : "",
+    out->Arg(prefix_, beside::kQueue, tag_, prefix_.empty() ? kDefaultNamespace : "",
              prefix_.empty() ? ":" : "");
     out->Arg(static_cast<int64_t>(prefix_.size() + 1));
   }
   std::string Channel(const KeyName& name) const;
   std::string ForcedChannel() const;
   std::string WatchChannel() const;
-  // The name behind a lock's key, of whichever namespace; nullopt: it is none.
+  // The name of a lock's key in any namespace; nullopt if it is not a lock's key.
   std::optional<KeyName> NameOf(absl::string_view lock_key) const;
   std::string LineKey(const KeyName& name) const;
   std::string AliveKey() const;
@@ -258,23 +263,23 @@ class KeyLayout {
   std::string LayoutKey() const;
   std::string DirectoryKey(absl::string_view table) const;
 
-  // A pattern for SCAN that matches the locks of `ns` whose key begins with `key_prefix`, and
-  // little else (ParseLockKey tells).
+  // A pattern for SCAN that matches the locks of `ns` whose key begins with `key_prefix`.
+  // ParseLockKey() rejects its few other matches.
   std::string ScanPattern(absl::string_view ns, absl::string_view key_prefix) const;
-  // The name behind a lock's key; nullopt where it is not one of `ns` (with that prefix).
+  // The name of a lock's key; nullopt unless it is in `ns` and has that prefix.
   std::optional<KeyName> ParseLockKey(absl::string_view ns, absl::string_view key_prefix,
                                       absl::string_view lock_key) const;
 
  private:
   std::string NamespacePrefix(absl::string_view ns) const;
-  // Of what lies beside one lock; "" where there are no slots.
+  // The hash tag of a lock's index, queue and channel; empty outside a cluster.
   absl::string_view TagOf(const KeyName& name) const;
 
   const std::string prefix_;
   std::string state_key_;
   const int database_;
   const std::string node_;
-  std::string tag_;  // of the slot that this is about
+  std::string tag_;  // of the slot, after OfSlot() or OfShard()
 };
 
 }  // namespace holdfast::redis

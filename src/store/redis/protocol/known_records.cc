@@ -8,7 +8,7 @@
 namespace holdfast::redis {
 namespace {
 
-// Of some a daemon never hears that they are over.
+// A daemon does not learn of the end of every lock.
 constexpr size_t kMost = 1'000'000;
 constexpr int64_t kLongest = std::numeric_limits<uint32_t>::max();
 constexpr int64_t kMostFields = std::numeric_limits<uint16_t>::max();

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How the records of holds read that end with their keys (lease_mark). With that a renewal only
-// compares the record, and moves the key's expiry. Only of holds that were alone in their lock,
-// with one count and neither min hold nor release delay.
+// The daemon's copy of a hold's record, for holds that end with their key (lease_mark). With it, a
+// renewal only compares the record and moves the key's expiry. That applies only to a key's sole
+// hold, with one count and no minimum hold or release delay.
 #pragma once
 
 #include <cstddef>
@@ -16,31 +16,31 @@
 
 namespace holdfast::redis {
 
-// How far the server's clock may be from where it is expected while a renewal still writes down a
-// deadline that was computed here. An engine is told no more than the lease that it asked for.
+// How far the server's clock may be from its prediction for a renewal to use a deadline that was
+// computed here. The engine never gets more than the lease that it asked for.
 inline constexpr absl::Duration kClockTolerance = absl::Milliseconds(200);
 
-// Of shorter leases nothing is known: kClockTolerance would be too large a part of them.
+// Shorter leases have no known record, because kClockTolerance would be too large a part of them.
 inline constexpr absl::Duration kLeastKnownLease = absl::Seconds(10);
 
-// For so many leases such a record is good. A daemon that knows nothing of them takes that for the
-// lease.
+// Such a record is valid for this many leases. A daemon that does not know these records reads that
+// as the lease.
 inline constexpr int kLeasesAhead = 20;
 
 // Times are ms by the server's clock.
 struct KnownRecord {
   int64_t granted = 0;    // 0: nothing is known
-  uint32_t lease = 0;     // from the grant until when it may be renewed so
+  uint32_t lease = 0;     // from the grant until the record has to be rewritten
   uint32_t max_hold = 0;  // 0: none
   uint16_t fields = 0;    // how many its lock has
 
-  // As a script has written it; nothing where that does not fit in here.
+  // From the values that a script has written; empty if they do not fit.
   static KnownRecord Of(int64_t granted, int64_t lease, int64_t max_hold_end, int64_t fields);
-  // As the engine keeps it for a hold of its own.
+  // From the form in which the engine keeps it for a session's hold.
   static KnownRecord From(const RenewalNote& note);
   RenewalNote Note() const;
 
-  // As it stands in Redis (key_layout.h): calls `join` with the parts, as for absl::StrCat.
+  // Calls `join` with the parts of the record's text in Redis (key_layout.h), as for absl::StrCat.
   template <typename Join>
   auto Spell(const HoldRef& hold, Join join) const {
     return join("1\x1f", granted, "\x1f", lease_mark::kEndsWithKey, lease, "\x1f", max_hold, "\x1f",
@@ -52,7 +52,7 @@ struct KnownRecord {
   }
 };
 
-// Those of bare leases, of which no engine keeps anything.
+// The records of sessionless locks, which the engine does not keep.
 class KnownRecords {
  public:
   KnownRecord Find(absl::string_view hold_id) const;

@@ -9,7 +9,7 @@
 namespace holdfast::redis {
 namespace {
 
-// The fields of a piece of news, in order. More of them, of a later version, are passed over.
+// The fields of an event, in order. Further ones, from a later version, are ignored.
 enum Field : size_t {
   kKind,
   kKey,
@@ -95,7 +95,7 @@ void SetNumber(KeyNews& news, int64_t number) {
   }
 }
 
-// nullopt: nothing that this version knows, or torn.
+// Nullopt if the event is truncated, or of a kind that this version does not know.
 std::optional<HeardNews> DecodeOne(absl::string_view text, const KeyLayout& layout) {
   absl::string_view fields[kFields];
   for (absl::string_view& field : fields) {

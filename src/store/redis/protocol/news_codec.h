@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What is published to those who watch, as scripts/lib/events.lua writes it.
+// The format in which watch events are published. scripts/lib/events.lua writes it too.
 #pragma once
 
 #include <optional>
@@ -23,15 +23,15 @@ inline constexpr absl::string_view kWaiting = "W";
 
 struct HeardNews {
   KeyNews news;
-  bool key_was_free = false;  // kGranted: whoever had the key before has nothing left of it
+  bool key_was_free = false;  // kGranted: no earlier hold of the key remains
 };
 
-// One message. An element without a value: some news may have been missed there.
+// Decodes one message. An element without a value is a gap: events may have been missed there.
 std::vector<std::optional<HeardNews>> DecodeNews(absl::string_view message,
                                                  const KeyLayout& layout);
 
 std::string EncodeNews(const KeyNews& news, const KeyLayout& layout);
-// Tells everybody that something may have been missed.
+// The message that reports a gap to all watchers.
 std::string EncodeMissed();
 
 }  // namespace holdfast::redis

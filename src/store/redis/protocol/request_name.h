@@ -6,7 +6,7 @@
 
 namespace holdfast::redis {
 
-// The key that a request is about; an empty name where it is about none, or about many.
+// The request's key; an empty name if it has none, or several.
 const KeyName& NameOf(const StoreRequest& request);
 
 }  // namespace holdfast::redis

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the scripts are asked: keys, arguments, and the letters of kinds. words.cc says by which
-// names the scripts know them.
+// The scripts' inputs: the positions of keys and arguments, and the codes of operations.
+// scripting/words.cc has the names by which the scripts know them.
 #pragma once
 
 #include <cstddef>
@@ -12,21 +12,21 @@ namespace holdfast::redis {
 
 // KEYS, counted from 1. All scripts but inspect.lua have the state first.
 namespace call_key {
-enum Place : size_t { kState = 1, kFirstLock };
+enum Position : size_t { kState = 1, kFirstLock };
 }
 // Of open.lua and registry.lua.
 namespace registry_key {
-enum Place : size_t { kDaemons = call_key::kState + 1, kReplicas, kEnd };
+enum Position : size_t { kDaemons = call_key::kState + 1, kReplicas, kEnd };
 }
 
 // ARGV, counted from 1. All scripts but inspect.lua have the marker first, as the connection saw
 // it: the server's incarnation, '/', and which grace period was the last to open.
 namespace call_arg {
-enum Place : size_t { kMarker = 1, kNext };
+enum Position : size_t { kMarker = 1, kNext };
 }
 // Of apply.lua, apply_general.lua, acquire_one.lua, release_one.lua and handoff.lua.
 namespace apply_arg {
-enum Place : size_t {
+enum Position : size_t {
   // One MessagePack string, because each argument costs Redis about as much as a command:
   //  * the offset of the trailer, and the value that calm() in fast.lua expects;
   //  * the request_values of each request;
@@ -38,30 +38,30 @@ enum Place : size_t {
 };
 }
 namespace beat_arg {
-enum Place : size_t { kLife = call_arg::kNext, kEnd };
+enum Position : size_t { kInstance = call_arg::kNext, kEnd };
 }
 namespace watch_arg {
-enum Place : size_t { kSpan = call_arg::kNext, kEnd };  // ms
+enum Position : size_t { kSpan = call_arg::kNext, kEnd };  // ms
 }
 namespace force_arg {
-enum Place : size_t {
+enum Position : size_t {
   kHoldId = call_arg::kNext,  // empty: all of the key
-  kImmediate,                 // kYes: they are over now
-  kWithin,                    // ms until they are over at the latest; empty: when they are
-  kAfter,                     // the hold after which to go on, as the last answer said; or empty
+  kImmediate,                 // kYes: the holds end now
+  kWithin,                    // ms after which they end at the latest; empty: no limit
+  kAfter,                     // the hold after which to continue, from the last response; or empty
   kRevocation,                // the op id that records the reason
   kEpoch,                     // holds of a greater epoch are left alone; or empty
   kEnd
 };
 }
 namespace open_arg {
-enum Place : size_t {
-  kNoGrace = call_arg::kNext,  // kYes: nobody holds, says the operator
+enum Position : size_t {
+  kNoGrace = call_arg::kNext,  // kYes: the operator vouches that no lock is in use
   kLeft,                       // ms since this daemon last wrote its entry under kLastMarker
   kToken,                      // the greatest that it has seen
-  kLife,                       // of the daemon
+  kInstance,                   // the daemon's name in the registry
   kAddress,                    // of the server, as its primary had it listed
-  kClock,       // ms since 1970 by the clock of the server before; empty: there was none
+  kClock,       // ms since 1970 by the previous server's clock; empty: there was none
   kLastMarker,  // that this daemon used last, with its opening; or empty
   kMaxLease,    // ms: the greatest among the daemons under that marker
   kHoldsFor,    // ms until the last lease ends that it has granted or renewed
@@ -74,33 +74,33 @@ enum Place : size_t {
 };
 }
 namespace registry_arg {
-enum Place : size_t {
-  kLife = call_arg::kNext,
-  kReclaimed,   // kYes: what it held before this grace period stands here again, or is over
-  kLeaves,      // ms until it holds nothing any more; empty: it stays
+enum Position : size_t {
+  kInstance = call_arg::kNext,
+  kReclaimed,   // kYes: its earlier holds are reclaimed or have ended
+  kLeaves,      // it signs off, and its last lease ends in so many ms; or empty
   kReset,       // it resets the replica list, unless the reset of this number was made; 0: no
   kWantsReset,  // it asks the other daemons for the reset of this number; 0: no
   kEnd
 };
 }
-// Of open_slot.lua and meet.lua, for a cluster. Times are ms; empty: it is not known, or was not.
+// Of open_slot.lua and meet.lua, for a cluster. Times are ms, and empty if unknown or never.
 namespace slot_arg {
-enum Place : size_t {
-  kNodeWholeFor = call_arg::kNext,  // so long this server has lost no data,
-  kWholeFor,                        // and no other of the cluster
-  kLosses,                          // of this server, as meet.lua said
-  kLostFor,                         // since locks may have been lost while the slot moved
-  kSeen,                            // since it last saw the slot's marker somewhere
-  kVouched,                         // since the operator vouched that nobody holds
-  kToken,                           // the greatest that it has seen
-  kMaxLease,                        // ms: the greatest among the daemons
+enum Position : size_t {
+  kNodeIntactFor = call_arg::kNext,  // since this server may last have lost data
+  kIntactFor,                        // the same for any server of the cluster
+  kLosses,                           // this server's flush statistics, from meet.lua
+  kLostFor,                          // since locks may have been lost while the slot moved
+  kSeen,                             // since it last saw the slot's marker somewhere
+  kVouched,                          // since it was vouched that no lost lock is in use
+  kToken,                            // the greatest that it has seen
+  kMaxLease,                         // ms: the greatest among the daemons
   kEnd
 };
 }
 namespace meet_arg {
-enum Place : size_t {
-  kKnownFor = call_arg::kNext,  // so long this daemon knows that the server has lost no data,
-  kLosses,                      // and with which losses
+enum Position : size_t {
+  kKnownFor = call_arg::kNext,  // since the server may last have lost data, as this daemon knows it
+  kLosses,                      // its flush statistics at that time
   kPromoted,                    // kYes: it was a replica
   kLacksGrant,                  // kYes: it lacks the last grant that it made to this daemon
   kSameFor,                     // these three as in open_arg
@@ -110,22 +110,22 @@ enum Place : size_t {
 };
 }
 namespace shard_arg {  // of check_shard.lua
-enum Place : size_t { kSlots = call_arg::kNext, kTrusted, kEnd };
+enum Position : size_t { kSlots = call_arg::kNext, kTrusted, kEnd };
 }
-namespace look_arg {
-enum Place : size_t {
-  kMaxHolders = 1,  // of a key, in the answer
+namespace inspect_arg {
+enum Position : size_t {
+  kMaxHolders = 1,  // to return for each key
   kState,           // the key of the state
   kEndOfList,
   // For one key alone:
-  kAfter = kEndOfList,  // the holder after whom to go on, as the last answer said; empty: the first
-  kLine,                // the keys of its line,
-  kAlive,               // and of who is alive
+  kAfter = kEndOfList,  // the holder after which to continue; empty: from the start
+  kQueue,               // the key of its wait queue
+  kAlive,               // the key of the daemons' heartbeats
   kEnd
 };
 }
 namespace renew_arg {
-enum Place : size_t {
+enum Position : size_t {
   // Both in MessagePack. The value that calm() expects, the time that the server's clock should
   // show (ms; 0: unknown), and the renew_values of each hold.
   kKnown = call_arg::kNext,
@@ -134,11 +134,11 @@ enum Place : size_t {
 };
 }  // namespace renew_arg
 namespace renew_migrating_arg {
-enum Place : size_t { kOwner = 1, kHoldId, kWho, kLease };
+enum Position : size_t { kOwner = 1, kHoldId, kWho, kLease };
 }
 
 namespace renew_value {
-enum Place : size_t {
+enum Position : size_t {
   kHold,  // the name of its field (key_layout.h)
   // Nil unless its record is known:
   kKnown,   // the record
@@ -148,7 +148,7 @@ enum Place : size_t {
 };
 }  // namespace renew_value
 namespace renew_rest {
-enum Place : size_t {
+enum Position : size_t {
   kOwner,
   kLease,        // ms. Nil if the record is known, as is the next
   kWho,          // epoch, byte 31, session
@@ -181,7 +181,7 @@ enum Kind : int64_t {
 // The fast paths get their values as they use them, because joining or converting one in Lua costs
 // more than sending it. A value that does not apply, or is false, is nil.
 namespace request_value {
-enum Place : size_t {
+enum Position : size_t {
   kOwner,
   kHoldField,  // the names of the hold's fields (key_layout.h)
   kOpsField,

@@ -17,7 +17,7 @@ namespace holdfast::redis {
 
 class StringPacker {
  public:
-  // Forgets what was packed before.
+  // Discards what was packed before.
   void Begin() { out_.Clear(); }
 
   void Arg(absl::string_view text) { PackText(text); }
@@ -30,16 +30,16 @@ class StringPacker {
     bool is_set;
   };
   void Arg(Boolean boolean) { AppendBigEndian(boolean.is_set ? '\xc3' : '\xc0', 0, 0); }
-  // One text, as absl::StrCat puts it together.
+  // One text, concatenated as by absl::StrCat.
   template <typename... Parts>
   requires(sizeof...(Parts) > 1) void Arg(const Parts&... parts) {
     PackText(static_cast<const absl::AlphaNum&>(parts)...);
   }
 
-  // So many values that are not there.
+  // Packs that many nils.
   void Nothing(size_t values) { memset(out_.Extend(values), '\xc0', values); }
 
-  // At most 15 keys and values follow, by turns.
+  // At most 15 pairs of a key and a value follow.
   void BeginMap(size_t entries) { AppendBigEndian(static_cast<char>(0x80 | entries), 0, 0); }
 
   // ReserveOffset() packs a number that Mark() sets to the offset of what is packed after that

@@ -9,9 +9,9 @@
 
 namespace holdfast::redis {
 
-// A daemon that did not write its entry for so long has paused. An entry is written for two longest
-// leases and twice that ahead: so one that a replica has, with data that still counts as fresh,
-// covers all that is granted until then.
+// A daemon that has not written its registry entry for this long counts as paused. An entry is
+// valid for two longest leases plus twice this time. So the entry at a replica whose data still
+// counts as recent covers all that the daemon grants until it would count as paused.
 inline absl::Duration PauseAfter(absl::Duration max_lease) {
   return std::max(max_lease / 3, absl::Seconds(3));
 }

@@ -18,7 +18,7 @@ constexpr size_t kFewRequests = 8;  // for which a call has room from the start
 // The last request waits about 10 ms at the server. This keeps a server busy that is a millisecond
 // away.
 constexpr size_t kWorkInFlight = 4 * kWorkPerCall;
-// On a slow link, each turn in the backlog would cost a renewal a round trip.
+// On a slow link, each round in the backlog would cost a renewal a round trip.
 constexpr size_t kWorkInFlightIfSlow = 16 * kWorkInFlight;
 // This much is written before the iteration ends. The server responds in one piece to what it reads
 // in one, so daemon and server would otherwise take turns instead of working at the same time.
@@ -64,7 +64,8 @@ void Batcher::Add(Script script, StoreRequest&& request) {
     const bool full =
         renewal ? batch_->requests.size() >= limits::kRenewalsPerCall
                 : batch_->work + work > kWorkPerCall || batch_->requests.size() >= kRequestsPerCall;
-    // A waiter's attempt goes with the release in front of it, so that nobody comes between them.
+    // A waiter's attempt goes with the release in front of it, so that no request comes between
+    // them.
     const bool follows = full && !renewal && FollowsRelease(batch_->requests.back(), request);
     const bool other_kind = (batch_->script == Script::kRenew) != renewal;
     if (other_kind || batch_->slot != slot || (full && !follows)) SendBatch();

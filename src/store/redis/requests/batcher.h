@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Groups the requests of one loop iteration into script calls, in their order, and holds requests
-// back while the server has enough work. Work is counted in acquires of an exclusive key.
+// Groups the requests of one loop iteration into script calls, in their order, and keeps requests
+// in a backlog while the server has enough work. Work is counted in acquires of an exclusive key.
 #pragma once
 
 #include <functional>

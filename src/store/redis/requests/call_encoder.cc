@@ -9,9 +9,9 @@
 namespace holdfast::redis {
 namespace {
 
-// What one call reads: keys of a listing, or holders of one key.
-constexpr size_t kNamesPerLook = 128;
-constexpr size_t kHoldersPerLook = 32;
+// How much one call reads: keys of a listing, or holders of one key.
+constexpr size_t kNamesPerCall = 128;
+constexpr size_t kHoldersPerCall = 32;
 
 }  // namespace
 
@@ -25,7 +25,7 @@ void CallEncoder::Encode(const Command& command, const std::string& marker, cons
   switch (command.script) {
     case Script::kApply:
     case Script::kGeneral:
-    case Script::kGive:
+    case Script::kReleaseWhenFull:
     case Script::kAcquireOne:
     case Script::kReleaseOne:
     case Script::kHandoff:
@@ -46,10 +46,10 @@ void CallEncoder::Encode(const Command& command, const std::string& marker, cons
       return EncodeRenewals(command, marker, layout, out);
     case Script::kInspect: {
       const absl::Span<const KeyName> names = absl::MakeConstSpan(command.names);
-      const size_t n = layout.InOneSlot(names.first(std::min(names.size(), kNamesPerLook)));
+      const size_t n = layout.InOneSlot(names.first(std::min(names.size(), kNamesPerCall)));
       const bool list = std::holds_alternative<ListOp>(command.requests[0].op);
       begin(LookArgs(n, !list));
-      return EncodeLook(names.first(n), list ? limits::kMaxHoldersInAnswer : kHoldersPerLook,
+      return EncodeLook(names.first(n), list ? limits::kMaxHoldersInAnswer : kHoldersPerCall,
                         list ? nullptr : &command.after, layout, out);
     }
     case Script::kPublish:

@@ -31,7 +31,7 @@ void Inspector::Inspect(StoreRequest request) {
 
 void Inspector::List(StoreRequest request) {
   const ListOp& op = std::get<ListOp>(request.op);
-  if (!layout_.Refusal({op.ns, "x"}).empty()) return responder_.Answer(request.id, ListPage{});
+  if (!layout_.Refusal({op.ns, "x"}).empty()) return responder_.Respond(request.id, ListPage{});
   auto command = std::make_unique<Command>(Script::kInspect);
   command->page.next_cursor = op.cursor.empty() ? "0" : op.cursor;
   command->requests.push_back(std::move(request));
@@ -42,14 +42,14 @@ void Inspector::Scan(const std::shared_ptr<Listing>& listing) {
   const StoreRequest& request = listing->command->requests[0];
   const ListOp& op = std::get<ListOp>(request.op);
   const auto on_reply = [this, listing, id = request.id](const redisReply* reply) {
-    if (reply == nullptr) return responder_.AnswerUnreachable(id, false);
+    if (reply == nullptr) return responder_.RespondUnreachable(id, false);
     OnScanned(listing, *reply);
   };
   if (!connection_.Call(
           {"SCAN", listing->command->page.next_cursor, "MATCH",
            layout_.ScanPattern(op.ns, op.prefix), "COUNT", absl::StrCat(listing->count)},
           on_reply)) {
-    responder_.AnswerUnreachable(request.id, false);
+    responder_.RespondUnreachable(request.id, false);
   }
 }
 
@@ -57,7 +57,7 @@ void Inspector::OnScanned(const std::shared_ptr<Listing>& listing, const redisRe
   Command* const command = listing->command.get();
   const StoreRequest& request = command->requests[0];
   if (reply.type != REDIS_REPLY_ARRAY || reply.elements != 2) {
-    return responder_.Answer(
+    return responder_.Respond(
         request.id, IsError(&reply) ? Refusal(absl::StrCat("SCAN: ", TextOf(&reply)), false)
                                     : Unexpected(reply));
   }
@@ -78,7 +78,7 @@ void Inspector::OnScanned(const std::shared_ptr<Listing>& listing, const redisRe
   // SCAN may return a key twice.
   std::sort(names.begin(), names.end());
   names.erase(std::unique(names.begin(), names.end()), names.end());
-  if (names.empty()) return responder_.Answer(request.id, std::move(command->page));
+  if (names.empty()) return responder_.Respond(request.id, std::move(command->page));
   layout_.SortBySlot(names);
   batcher_.Send(std::move(listing->command));
 }
@@ -86,7 +86,7 @@ void Inspector::OnScanned(const std::shared_ptr<Listing>& listing, const redisRe
 void Inspector::OnReply(std::unique_ptr<Command> command, const redisReply& reply) {
   const size_t rows = reply.type == REDIS_REPLY_ARRAY ? reply.elements : 0;
   if (rows == 0 || rows > command->names.size()) {
-    return responder_.Answer(command->requests[0].id, Unexpected(reply));
+    return responder_.Respond(command->requests[0].id, Unexpected(reply));
   }
   if (std::holds_alternative<ListOp>(command->requests[0].op)) {
     OnKeys(std::move(command), reply);
@@ -98,29 +98,29 @@ void Inspector::OnReply(std::unique_ptr<Command> command, const redisReply& repl
 void Inspector::OnKeys(std::unique_ptr<Command> command, const redisReply& rows) {
   const uint64_t id = command->requests[0].id;
   for (size_t i = 0; i < rows.elements; ++i) {
-    LookedAt looked_at = DecodeReport(*rows.element[i], command->names[i]);
+    Inspected looked_at = DecodeReport(*rows.element[i], command->names[i]);
     // A key that is not a lock is left out.
     const auto* failure = std::get_if<StoreFailure>(&looked_at);
     if (failure != nullptr && failure->kind != StoreFailureKind::kWrongType) {
-      return responder_.Answer(id, Result(*failure));
+      return responder_.Respond(id, Result(*failure));
     }
     auto* report = std::get_if<KeyReport>(&looked_at);
     if (report != nullptr && !report->free()) command->page.keys.push_back(std::move(*report));
   }
   command->names.erase(command->names.begin(),
                        command->names.begin() + static_cast<std::ptrdiff_t>(rows.elements));
-  if (command->names.empty()) return responder_.Answer(id, std::move(command->page));
+  if (command->names.empty()) return responder_.Respond(id, std::move(command->page));
   batcher_.Send(std::move(command));
 }
 
 void Inspector::OnHolders(std::unique_ptr<Command> command, const redisReply& row) {
   const uint64_t id = command->requests[0].id;
   const bool first = command->after.empty();
-  LookedAt looked_at = DecodeReport(row, command->names[0], &command->after);
+  Inspected looked_at = DecodeReport(row, command->names[0], &command->after);
   auto* report = std::get_if<KeyReport>(&looked_at);
   KeyReport& whole = command->report;
   if (first) {
-    if (report == nullptr) return responder_.Answer(id, std::get<StoreFailure>(looked_at));
+    if (report == nullptr) return responder_.Respond(id, std::get<StoreFailure>(looked_at));
     whole = std::move(*report);
   } else if (report != nullptr) {
     // A holder that renewed meanwhile has moved back in the order and appears again.
@@ -135,7 +135,7 @@ void Inspector::OnHolders(std::unique_ptr<Command> command, const redisReply& ro
     return batcher_.Send(std::move(command));
   }
   if (full) whole.holders.resize(limits::kMaxHoldersInReport);
-  responder_.Answer(id, std::move(whole));
+  responder_.Respond(id, std::move(whole));
 }
 
 }  // namespace holdfast::redis

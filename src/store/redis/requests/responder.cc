@@ -21,8 +21,8 @@ Responder::Responder(size_t acked_replicas, Connection* connection, const Clock&
       acknowledgements_(acked_replicas, connection, clock, log_,
                         [this](uint64_t id, Result result) { Deliver(id, std::move(result)); }) {}
 
-void Responder::Answer(uint64_t id, Result&& result) {
-  // A response that cannot be decoded is a bug, or somebody else has written into the data.
+void Responder::Respond(uint64_t id, Result&& result) {
+  // A response that cannot be decoded is a bug, or another program has written into the data.
   const auto* failure = std::get_if<StoreFailure>(&result);
   if (failure != nullptr && failure->kind == StoreFailureKind::kOther && failure->maybe_applied) {
     log_(LogLevel::kError, failure->message);
@@ -36,8 +36,8 @@ void Responder::Answer(uint64_t id, Result&& result) {
   if (!acknowledgements_.Hold(id, result)) Deliver(id, std::move(result));
 }
 
-void Responder::AnswerUnreachable(uint64_t id, bool maybe_applied) {
-  Answer(id, StoreFailure{StoreFailureKind::kUnreachable, maybe_applied, unreachable_reason_});
+void Responder::RespondUnreachable(uint64_t id, bool maybe_applied) {
+  Respond(id, StoreFailure{StoreFailureKind::kUnreachable, maybe_applied, unreachable_reason_});
 }
 
 void Responder::Emit(StoreEvent event) {

@@ -33,11 +33,11 @@ class Responder {
   // Null: nothing is passed on.
   void set_listener(StoreListener* listener) { listener_ = listener; }
   StoreListener* listener() const { return listener_; }
-  // The message of AnswerUnreachable().
+  // The message of RespondUnreachable().
   void set_unreachable_reason(std::string why) { unreachable_reason_ = std::move(why); }
 
-  void Answer(uint64_t id, Result&& result);
-  void AnswerUnreachable(uint64_t id, bool maybe_applied);
+  void Respond(uint64_t id, Result&& result);
+  void RespondUnreachable(uint64_t id, bool maybe_applied);
   void Emit(StoreEvent event);
 
   bool has_granted() const { return has_granted_; }

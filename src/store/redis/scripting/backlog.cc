@@ -8,7 +8,7 @@
 namespace holdfast::redis {
 namespace {
 
-// A turn: few, so that others' turns come soon, and more than one, because what goes together
+// The requests of one round: few, so that other sessions follow soon, but several, because a batch
 // costs less.
 constexpr size_t kRequestsPerTurn = 4;
 

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Requests that wait on our side while the server has enough to do. Sessions take turns, so that
-// one that asks for very much has itself wait and nobody else; what ends or renews holds goes
-// before a session's other requests, but for every second turn: those of bare leases, whose clients
-// are strangers to each other, share one. Those of one key keep their order.
+// Requests that wait in the daemon while the server has enough work. Sessions are served
+// round-robin, so a session with very many requests delays only itself. Within a session, releases
+// and renewals go first, but the other requests get every second round. That is because all
+// sessionless requests share one lane, although their clients are unrelated. The requests for one
+// key keep their order.
 #pragma once
 
 #include <cstddef>
@@ -22,19 +23,20 @@ class Backlog {
  public:
   bool empty() const { return lanes_.empty(); }
 
-  // A request about a key.
+  // `request` must have a key.
   void Add(StoreRequest&& request);
 
-  // What is next: some of one session. A waiter's attempt stays with the release in front of it.
+  // The next few requests, all of one session. A waiter's attempt stays with the release in front
+  // of it.
   std::vector<StoreRequest> Next();
 
  private:
   using Requests = std::deque<StoreRequest>;
   struct Lane {
-    SharedText session;  // empty: of bare leases
+    SharedText session;  // empty: sessionless requests
     Requests urgent;
     Requests others;
-    bool others_first = false;  // the last turn was the urgent ones' alone
+    bool others_first = false;  // the last round had only urgent requests
   };
   struct Waiting {
     Requests* where = nullptr;
@@ -44,9 +46,9 @@ class Backlog {
   Lane& LaneOf(const SharedText& session);
   void MoveFirst(Requests& from, std::vector<StoreRequest>& to);
 
-  std::list<Lane> lanes_;  // in the order of their turns; none is empty
+  std::list<Lane> lanes_;  // in the order in which they are served; none is empty
   absl::flat_hash_map<SharedText, std::list<Lane>::iterator> lane_of_;
-  LargeMap<KeyName, Waiting> keys_;  // that requests here are about
+  LargeMap<KeyName, Waiting> keys_;  // of the waiting requests
 };
 
 }  // namespace holdfast::redis

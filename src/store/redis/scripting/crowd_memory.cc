@@ -7,7 +7,7 @@ namespace holdfast::redis {
 namespace {
 
 constexpr size_t kKeys = 4096;
-// So many holders in a refusal make it a long answer, whose length is most of its cost.
+// From this many holders on, the length of a busy response is most of its cost.
 constexpr size_t kMany = 4;
 constexpr size_t kWorkOfGeneralPath = 4;
 constexpr size_t kWorkAmongSome = 10;

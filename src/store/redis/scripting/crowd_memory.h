@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Which keys several hold, as the last answers said, to guess what a request costs the server: a
-// key that one has costs little, one that many hold a multiple of that. Knows a bounded number of
-// keys; what it does not know is taken for cheap, so only the first call about a key may be a long
-// one.
+// Remembers which keys had several holders in recent responses, to estimate what a request costs
+// the server. A key with many holders costs a multiple of a key with one. The number of keys is
+// bounded. An unknown key counts as cheap, so only the first call for a key can be a long one.
 #pragma once
 
 #include <cstddef>
@@ -18,7 +17,7 @@ class CrowdMemory {
   // The cost of a request of apply.lua, as a multiple of one that takes the fast path.
   size_t WorkOf(const StoreRequest& request, const KeyName& name, bool watched = false) const;
 
-  // `answer` is that of an acquire of the key.
+  // `answer` is the result of an acquire of the key.
   void Learn(const KeyName& name, const decltype(StoreReply::result)& answer);
 
   size_t size() const { return keys_.size(); }

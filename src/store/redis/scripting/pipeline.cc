@@ -8,7 +8,7 @@
 namespace holdfast::redis {
 namespace {
 
-// After that many refusals a script is sent as text, which no flush can come in front of.
+// After this many NOSCRIPT errors a script is sent as text, which no flush can affect.
 constexpr int kAttemptsByDigest = 2;
 
 const KeyName* NameOrNull(const StoreRequest& request) {
@@ -37,7 +37,7 @@ void Pipeline::Send(std::unique_ptr<Command> command) {
   if (command->pipeline_ == nullptr) work_in_flight_ += command->work;
   command->pipeline_ = this;
   command->sequence_ = next_sequence_++;
-  command->attempts_ = 0;  // it may have been answered in part, and go on
+  command->attempts_ = 0;  // it may be the continuation of a call
   if (draining_) {
     waiting_.push_back(std::move(command));
   } else {
@@ -77,9 +77,9 @@ void Pipeline::OnReply(std::unique_ptr<Command> command, const redisReply* reply
     if (draining_) {
       ForKeys(*command, [&](const std::string& key) { keys.push_back(key); });
     }
-    Verdict verdict = host_->OnAnswer(std::move(command), *reply);
-    if (verdict.ask_who) {
-      ask_who_ = true;
+    Verdict verdict = host_->OnResponse(std::move(command), *reply);
+    if (verdict.reidentify) {
+      must_identify_ = true;
       Drain();
     }
     if (verdict.again != nullptr) {
@@ -88,18 +88,18 @@ void Pipeline::OnReply(std::unique_ptr<Command> command, const redisReply* reply
       for (std::string& key : keys) carried_out_[std::move(key)] = sequence;
     }
   }
-  if (!draining_ || in_flight_ > 0 || asking_) return;
+  if (!draining_ || in_flight_ > 0 || identifying_) return;
   if (OrderBroken()) {
     return host_->GiveUp("the server's scripts were flushed and reloaded during a call");
   }
-  if (!ask_who_) return Resume();
-  ask_who_ = false;
-  asking_ = true;
-  host_->AskWho();
+  if (!must_identify_) return Resume();
+  must_identify_ = false;
+  identifying_ = true;
+  host_->Reidentify();
 }
 
 void Pipeline::Resume() {
-  asking_ = false;
+  identifying_ = false;
   if (reload_) Reload();
   reload_ = false;
   draining_ = false;
@@ -112,8 +112,8 @@ void Pipeline::Resume() {
 }
 
 void Pipeline::Reload() {
-  // All or none, whoever flushes meanwhile: else a later call might be carried out without an
-  // earlier.
+  // In one transaction. After a flush in between, a later call could be carried out without an
+  // earlier one.
   const auto ignore = [](const redisReply*) {};
   connection_->Call({"MULTI"}, ignore);
   for (Script script : kAllScripts) {
@@ -124,7 +124,7 @@ void Pipeline::Reload() {
 }
 
 void Pipeline::Reset() {
-  draining_ = reload_ = ask_who_ = asking_ = false;
+  draining_ = reload_ = must_identify_ = identifying_ = false;
   carried_out_.clear();
   std::deque<std::unique_ptr<Command>> lost = std::move(again_);
   again_.clear();

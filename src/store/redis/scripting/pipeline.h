@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Script calls in flight on one connection, in order. A server that forgot its
-// scripts, or that turned out to live another life than the connection thought,
-// is not the caller's business: then nothing new goes out until every call in
-// flight is answered, what was not carried out is sent again in its old order
-// (after reloading the scripts, or asking who the server is), and the rest
-// follows. So calls for one key are carried out in the order of submission.
+// The script calls in flight on one connection. Calls for one key are carried out in the order of
+// submission, even if the server has lost its scripts or turns out to be another incarnation. In
+// those cases nothing new is sent until every call in flight has its response. The scripts are then
+// reloaded or the server is identified again, the calls that did nothing are repeated in their
+// order, and the rest follow.
 #pragma once
 
 #include <cstdint>
@@ -24,25 +23,25 @@ namespace holdfast::redis {
 
 class Pipeline;
 
-// One script call: acquires and releases, or renewals, or a look at some keys.
+// One script call: acquires and releases, or renewals, or an inspection of some keys.
 class Command final : public ReplyHandler {
  public:
   explicit Command(Script script) : script(script) {}
   ~Command() override;
   void OnReply(const redisReply* reply) override;
 
-  // It is in flight no more, and may be sent again.
+  // It no longer counts as in flight, and may be sent again.
   void Leave();
 
   const Script script;
-  int slot = kNoSlot;  // of a cluster, that it is about
+  int slot = kNoSlot;  // its hash slot, in a cluster
   std::vector<StoreRequest> requests;
   size_t work = 0;             // of the requests, as CrowdMemory estimates it; fixed once sent
-  std::vector<KeyName> names;  // inspect: the keys still to be looked at
+  std::vector<KeyName> names;  // inspect: the keys that remain to be read
   ListPage page;               // inspect for a listing: what was found so far
-  KeyReport report;            // inspect of one key with many holders: so far as well
-  Forced forced;               // and this of a force
-  std::string after;           // the holder to go on after
+  KeyReport report;            // inspect of one key: the holders found so far
+  Forced forced;               // force-release: the result so far
+  std::string after;           // the holder after which to continue
   BootTime sent;
 
  private:
@@ -50,15 +49,15 @@ class Command final : public ReplyHandler {
   Pipeline* pipeline_ = nullptr;
   uint64_t sequence_ = 0;
   int attempts_ = 0;
-  bool unknown_script_ = false;  // its last answer was NOSCRIPT
+  bool unknown_script_ = false;  // its last response was NOSCRIPT
 };
 
 class Pipeline {
  public:
-  // What to do beyond what the host did with a reply.
+  // What the pipeline has to do after the host has read a reply.
   struct Verdict {
     std::unique_ptr<Command> again;  // it was not carried out: send it again
-    bool ask_who = false;            // the server is not who it was thought to be
+    bool reidentify = false;         // the data's marker is not the expected one
   };
 
   class Host {
@@ -67,10 +66,10 @@ class Pipeline {
     // Writes the whole call; `head` is EVALSHA or EVAL, `script` what it names.
     virtual void Encode(const Command& command, absl::string_view head, absl::string_view script,
                         RespWriter* out) = 0;
-    virtual Verdict OnAnswer(std::unique_ptr<Command> command, const redisReply& reply) = 0;
+    virtual Verdict OnResponse(std::unique_ptr<Command> command, const redisReply& reply) = 0;
     virtual void OnLost(std::unique_ptr<Command> command, bool maybe_applied) = 0;
-    // Find out who the server is, then call Resume().
-    virtual void AskWho() = 0;
+    // Identifies the server again and opens its marker, then calls Resume().
+    virtual void Reidentify() = 0;
     // Order can no longer be kept: break the connection.
     virtual void GiveUp(const std::string& why) = 0;
   };
@@ -84,12 +83,12 @@ class Pipeline {
 
   void Resume();
 
-  // Of all calls that were given to it and are not done with.
+  // Of all calls that were passed to Send() and are not finished.
   size_t work_in_flight() const { return work_in_flight_; }
   // Whether the last call took long.
   bool slow() const { return slow_; }
 
-  // The connection is over: what never went out is lost too.
+  // The connection has ended. Calls that were never sent are reported as lost too.
   void Reset();
 
  private:
@@ -115,8 +114,8 @@ class Pipeline {
   bool slow_ = false;
   bool draining_ = false;
   bool reload_ = false;
-  bool ask_who_ = false;
-  bool asking_ = false;
+  bool must_identify_ = false;
+  bool identifying_ = false;
   std::deque<std::unique_ptr<Command>> again_;    // not carried out, in order
   std::deque<std::unique_ptr<Command>> waiting_;  // never sent, in order
   // While draining: the last call carried out for a key.

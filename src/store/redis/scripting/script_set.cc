@@ -71,7 +71,7 @@ void ScriptSet::Build(const ServerInfo& server, Scope scope, const ScriptSizes& 
   set(Script::kAcquireOne, scripts::kAcquireOne, "");
   set(Script::kReleaseOne, scripts::kReleaseOne, "");
   set(Script::kHandoff, scripts::kHandoff, "");
-  set(Script::kGive, scripts::kApply, full);
+  set(Script::kReleaseWhenFull, scripts::kApply, full);
   set(Script::kRenew, scripts::kRenewBatch, full);
   set(Script::kInspect, scripts::kInspect, reading);
   set(Script::kForce, scripts::kForce, full);

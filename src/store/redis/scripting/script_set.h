@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The Lua scripts of the store: their text with its constants and modules
-// filled in, and the digests under which a server keeps them.
+// The store's Lua scripts: their texts with the constants filled in, and the digests by which a
+// server knows them.
 #pragma once
 
 #include <array>
@@ -18,16 +18,16 @@
 
 namespace holdfast::redis {
 
-// kGive is kApply for releases that need memory when Redis has none left. kGeneral is kApply
-// without the fast paths. kAcquireOne, kReleaseOne and kHandoff are kApply for the most frequent
-// calls, with less to set up.
+// kReleaseWhenFull is kApply for releases that need memory when Redis has none left. kGeneral is
+// kApply without the fast paths. kAcquireOne, kReleaseOne and kHandoff are kApply for the most
+// frequent calls, with less to set up.
 enum class Script {
   kApply,
   kGeneral,
   kAcquireOne,
   kReleaseOne,
   kHandoff,
-  kGive,
+  kReleaseWhenFull,
   kRenew,
   kInspect,
   kForce,
@@ -37,17 +37,20 @@ enum class Script {
   kRegistry
 };
 inline constexpr std::array kAllScripts = {
-    Script::kApply, Script::kGeneral, Script::kAcquireOne, Script::kReleaseOne, Script::kHandoff,
-    Script::kGive,  Script::kRenew,   Script::kInspect,    Script::kForce,      Script::kBeat,
-    Script::kWatch, Script::kPublish, Script::kRegistry};
+    Script::kApply,      Script::kGeneral, Script::kAcquireOne,
+    Script::kReleaseOne, Script::kHandoff, Script::kReleaseWhenFull,
+    Script::kRenew,      Script::kInspect, Script::kForce,
+    Script::kBeat,       Script::kWatch,   Script::kPublish,
+    Script::kRegistry};
 
 // The cheapest script that carries out these requests of kApply.
 Script ScriptFor(absl::Span<const StoreRequest> requests);
 
 class ScriptSet {
  public:
-  // All are part of the scripts: `max_lease` is the grace that they open, and channels are named
-  // after the database or the cluster's node. With a node, CLUSTER is true in them.
+  // The arguments become constants of the scripts. `max_lease` is the length of the grace periods
+  // that they open. Channels are named after the database or the cluster's node. With a node,
+  // CLUSTER is true.
   explicit ScriptSet(absl::Duration max_lease, int database = 0, std::string node = "",
                      bool unprefixed = false)
       : max_lease_(max_lease),
@@ -55,9 +58,9 @@ class ScriptSet {
         node_(std::move(node)),
         unprefixed_(unprefixed) {}
 
-  // Builds the texts for a server of that version: from 7 on a script says what it needs (renewing,
-  // releasing and looking work when Redis is full).
-  // A shard's registry needs only the scripts of the failover protocol.
+  // Builds the texts for the server's version. From Redis 7 on a script declares its flags, so that
+  // renewals, releases and inspections work when Redis is out of memory. A shard's registry needs
+  // only the scripts of the failover protocol.
   enum class Scope { kAll, kRegistry };
   void Build(const ServerInfo& server, Scope scope = Scope::kAll, const ScriptSizes& sizes = {});
 
@@ -67,7 +70,7 @@ class ScriptSet {
 
   // Whether they wake waiters by sharded publish/subscribe.
   bool sharded() const { return sharded_; }
-  // Whether the server can be told to move an expiry forward only.
+  // Whether the server has PEXPIREAT's option GT.
   bool knows_greater() const { return knows_greater_; }
 
   // Runs once per connection and is sent as text.

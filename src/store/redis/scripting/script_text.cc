@@ -14,8 +14,8 @@ bool IsPartOfName(char c) { return absl::ascii_isalnum(c) || c == '_'; }
 
 bool IsQuote(char c) { return c == '\'' || c == '"'; }
 
-// The length of the piece that `rest` begins with: a quotation, a name or number, or what stands
-// between those.
+// The length of the first token of `rest`: a quoted string, a name or number, or the text between
+// those.
 size_t PieceLength(absl::string_view rest) {
   size_t n = 1;
   if (IsQuote(rest[0])) {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The words that the scripts and the daemon share. Each is a constant with its value and what it
-// means (answer_words.h), and has a row here that gives it the name in capitals by which
-// the scripts know it. The name is replaced before a script is loaded.
+// The constants that the scripts and the daemon share. Each is defined and explained in protocol/,
+// and has a row in words.cc with the name in capitals by which the scripts know it. That name is
+// replaced by the value before a script is loaded.
 #pragma once
 
 #include <string>
@@ -14,12 +14,12 @@
 
 namespace holdfast::redis {
 
-// Who says a word; tests/unit/words_test.py reads the sources for it.
+// Which side uses a constant. tests/unit/words_test.py checks that against the sources.
 enum class Side { kBoth, kScripts, kDaemon };
 
 struct Word {
-  absl::string_view name;  // as the scripts say it
-  std::string text;        // what Redis reads instead
+  absl::string_view name;  // in the scripts
+  std::string text;        // the Lua text that replaces it
   Side side;
 };
 
@@ -32,9 +32,9 @@ struct ScriptSizes {
   int force_page = 32;  // holds whose end one call fixes
 };
 
-// All that a script may say: those, and bounds of src/base/limits.h. `node`: of a cluster, or
-// empty. `wide`: the server's numbers have 64 bits. `sharded`: what wakes waiters goes to the
-// servers of the key's hash slot, not to all.
+// All constants of the scripts: the shared ones, and the limits of src/base/limits.h. `node`: the
+// id in a cluster, or empty. `wide`: the server's integers have 64 bits. `sharded`: wake-ups go
+// only to the servers of the key's hash slot.
 WordTexts WordsOf(absl::Duration max_lease, int database, absl::string_view node, int major_version,
                   bool wide, bool sharded, const ScriptSizes& sizes);
 

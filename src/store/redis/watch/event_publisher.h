@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Publishes the events that no script causes (TellOp), and tells watchers of those that were lost.
+// Publishes the watch events that no script causes (TellOp), and reports a gap to watchers if one
+// is lost.
 #pragma once
 
 #include <string>
@@ -25,7 +26,7 @@ class EventPublisher {
 
   // Whether any daemon watches anything, as a script last reported.
   void NoteAudience(bool watched);
-  // False: a script has just found that nobody watches this key.
+  // False: a script has just found that this key is not watched.
   void NoteKey(const KeyName& name, bool maybe_watched);
   void OnDisconnected();
 

@@ -9,11 +9,11 @@
 namespace holdfast::redis {
 namespace {
 
-// So long after its end a hold is looked for.
+// A hold's key is read this long after its deadline.
 constexpr absl::Duration kAfterEnd = absl::Milliseconds(100);
-// News travels on another connection than the answer to a look.
+// Events arrive on another connection than the response to a read.
 constexpr absl::Duration kNewsDelay = absl::Milliseconds(500);
-// A look that is not answered is repeated.
+// A read that gets no response is repeated.
 constexpr absl::Duration kLookAgain = absl::Seconds(2);
 
 KeyNews LossOf(KeyNews news) {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// When Redis expires a lock nobody is told. So whoever watches keeps in mind which holds there are,
-// from what it heard and saw, and looks at the key when one should be over. Pure: no connection.
+// Redis publishes no event when a lock expires. So a watching daemon tracks the holds that it knows
+// from events and reads, and reads a key when one of its holds should have ended. It does no I/O.
 #pragma once
 
 #include <deque>
@@ -20,13 +20,13 @@ namespace holdfast::redis {
 
 class HoldLedger {
  public:
-  // What follows from it: holds that must have ended before, as lost.
+  // Records an event. Returns, as lost, the holds that must have ended before it.
   std::vector<KeyNews> Hear(const HeardNews& heard, BootTime now);
-  // The same of news from another server, which looks after what it has granted itself.
+  // The same for an event of another server, whose own ledger tracks the holds that it has granted.
   std::vector<KeyNews> HearFromElsewhere(const HeardNews& heard, BootTime now);
 
-  // Somebody looked at the key. Its holds that were due and are not there are over, unless there is
-  // news of them on its way. The others may be newer than the report.
+  // Records a read of the key. Holds that were due and are missing have ended, unless their event
+  // is still on its way. Other missing holds may be newer than the report.
   void See(const KeyReport& report, BootTime now);
 
   struct Due {
@@ -34,11 +34,11 @@ class HoldLedger {
     std::vector<KeyNews> lost;
     bool gap = false;  // a hold has ended, and its event may be among those that were missed
   };
-  // At most so many of each; NextDue() says when to come again.
+  // Returns at most `max` of each. NextDue() says when to call it again.
   Due TakeDue(BootTime now, size_t max);
   BootTime NextDue() const { return due_.empty() ? BootTime::Infinite() : due_.begin()->first; }
 
-  // Events were missed. Each hold is looked for at once, and is not reported as lost if it is gone.
+  // Events were missed. Each hold is read at once, and is not reported as lost if it is gone.
   void Doubt(BootTime now);
 
   bool full() const;
@@ -48,10 +48,10 @@ class HoldLedger {
 
  private:
   struct Entry {
-    KeyNews lost;  // what is to be told of it
+    KeyNews lost;  // the event to report if it expires
     BootTime due;
     bool looked_for = false;
-    bool gone = false;  // it was looked for in vain
+    bool gone = false;  // a read did not find it
     bool doubted = false;
   };
 
@@ -63,7 +63,7 @@ class HoldLedger {
   LargeMap<std::string, Entry> holds_;
   LargeMap<KeyName, std::vector<std::string>> of_key_;
   absl::btree_set<std::pair<BootTime, std::string>> due_;
-  // That ended a moment ago: the answer to a look of before may still show them.
+  // Holds that ended a moment ago. An earlier read may still return them.
   LargeSet<std::string> ended_;
   std::deque<std::pair<BootTime, std::string>> ended_at_;
 };

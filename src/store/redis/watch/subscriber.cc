@@ -51,7 +51,7 @@ Subscriber::Subscriber(Connection::Options options, uv_loop_t* loop, const Clock
 Subscriber::~Subscriber() { Stop(); }
 
 void Subscriber::Confirm(uint64_t request_id, bool continued) {
-  if (!feed_.OnSubscribed(request_id)) responder_.Answer(request_id, Subscribed{continued});
+  if (!feed_.OnSubscribed(request_id)) responder_.Respond(request_id, Subscribed{continued});
 }
 
 void Subscriber::Wake(const KeyName& name, absl::string_view daemon) {
@@ -88,7 +88,7 @@ void Subscriber::SubscribeForced() {
 
 // The selective channel is joined after the shared one and left before it. In between, this daemon
 // would otherwise hide one that needs all events from the scripts.
-void Subscriber::SubscribeNews(uint64_t request_id, const WatchOp& watch) {
+void Subscriber::SubscribeWatch(uint64_t request_id, const WatchOp& watch) {
   const auto want = [this](const std::string& channel_name, Channel::Kind kind) {
     Channel& channel = channels_[channel_name];
     channel.kind = kind;
@@ -101,7 +101,7 @@ void Subscriber::SubscribeNews(uint64_t request_id, const WatchOp& watch) {
   Request(own.back(), &channels_[own.back()], request_id);
 }
 
-void Subscriber::RetainNews(const std::vector<WatchOp>& watches) {
+void Subscriber::RetainWatches(const std::vector<WatchOp>& watches) {
   absl::flat_hash_set<std::string> unused;
   for (const auto& [channel_name, channel] : channels_) {
     if (channel.kind == Channel::Kind::kWatch) unused.insert(channel_name);
@@ -123,7 +123,7 @@ void Subscriber::Request(const std::string& channel_name, Channel* channel, uint
   if (IsLive(*channel)) return Confirm(request_id, false);
   channel->requests.push_back(request_id);
   Want(channel_name, channel);
-  if (denied_until_.has_value()) AnswerWithoutServer(channel);
+  if (denied_until_.has_value()) RespondWithoutServer(channel);
 }
 
 void Subscriber::Connect() {
@@ -234,7 +234,7 @@ void Subscriber::OnDisconnected(const std::string& why) {
   }
 }
 
-// A confirmation, a message, or the answer to an UNSUBSCRIBE: [kind, channel, ...].
+// A confirmation, a message, or the response to an UNSUBSCRIBE: [kind, channel, ...].
 void Subscriber::OnReply(const redisReply* reply) {
   if (IsError(reply) && IsDenial(TextOf(reply)))
     return connection_->Break(std::string(TextOf(reply)));
@@ -262,7 +262,7 @@ void Subscriber::OnWatchMessage(const std::string& channel_name, absl::string_vi
 
 void Subscriber::OnMessage(const Channel& channel, absl::string_view message) {
   if (channel.kind == Channel::Kind::kNews) {
-    // Before the confirmation it is what an earlier subscription was still sent.
+    // Before the confirmation, it belongs to an earlier subscription.
     if (channel.unconfirmed == 0) feed_.OnMessage(message);
   } else if (channel.kind == Channel::Kind::kForced) {
     const std::pair<absl::string_view, absl::string_view> parts =
@@ -279,7 +279,8 @@ void Subscriber::OnMessage(const Channel& channel, absl::string_view message) {
   }
 }
 
-// Also said without having been asked, when the slot has gone to another server. It may be back.
+// The server also sends this by itself when the slot has moved away. The slot may have returned
+// since.
 void Subscriber::OnUnsubscribed(const std::string& channel_name) {
   const auto it = channels_.find(channel_name);
   if (it == channels_.end() || !it->second.wanted || it->second.unconfirmed > 0) return;
@@ -287,7 +288,7 @@ void Subscriber::OnUnsubscribed(const std::string& channel_name) {
   SendSubscribe(channel_name, &it->second);
 }
 
-// Whoever waits for the key hears of its release from the slot's next server.
+// The key's waiters get its release from the slot's next server.
 void Subscriber::OnRefused() {
   if (asked_.empty()) return;
   const std::string channel_name = std::move(asked_.front());
@@ -298,7 +299,7 @@ void Subscriber::OnRefused() {
   const std::string handoff_channel = std::move(it->second.handoff_channel);
   channels_.erase(it);
   if (!handoff_channel.empty()) Drop(handoff_channel);
-  for (uint64_t id : requests) responder_.AnswerUnreachable(id, false);
+  for (uint64_t id : requests) responder_.RespondUnreachable(id, false);
 }
 
 void Subscriber::OnConfirmed(const std::string& channel_name) {
@@ -331,15 +332,15 @@ void Subscriber::StartPolling() {
   connection_->Stop();
   denied_until_ = clock_.Now() + kRetryAfterDenial;
   poll_timer_.Start(kPollInterval);
-  for (auto& [channel_name, channel] : channels_) AnswerWithoutServer(&channel);
+  for (auto& [channel_name, channel] : channels_) RespondWithoutServer(&channel);
 }
 
-void Subscriber::AnswerWithoutServer(Channel* channel) {
+void Subscriber::RespondWithoutServer(Channel* channel) {
   channel->confirmed_before = true;
   for (const uint64_t id : std::exchange(channel->requests, {})) {
     if (channel->kind == Channel::Kind::kWatch) {
       feed_.OnRefused(id);
-      responder_.Answer(id, StoreFailure{StoreFailureKind::kRefused, false, kChannelsDenied});
+      responder_.Respond(id, StoreFailure{StoreFailureKind::kRefused, false, kChannelsDenied});
     } else {
       Confirm(id, false);
     }
@@ -386,7 +387,7 @@ void Subscriber::Clear() {
   absl::flat_hash_map<std::string, Channel> gone = std::move(channels_);
   channels_.clear();
   for (const auto& [channel_name, channel] : gone) {
-    for (uint64_t id : channel.requests) responder_.AnswerUnreachable(id, false);
+    for (uint64_t id : channel.requests) responder_.RespondUnreachable(id, false);
   }
 }
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The store's second connection: it hears which keys were released, and what operators did. It
-// begins with the first subscription. When it breaks it comes back, subscribes again, and reports
-// every key as woken, because a release may have been missed. If the server denies subscriptions,
-// it wakes the keys on a timer instead.
+// The store's second connection, which receives releases, force-releases and watch events. It opens
+// with the first subscription. After a break it reconnects, subscribes again and reports every key
+// as woken, because a release may have been missed. If the server denies subscriptions, it wakes
+// the keys on a timer instead.
 #pragma once
 
 #include <deque>
@@ -29,10 +29,11 @@ class Subscriber final : private Connection::Owner, private ReplyHandler {
              const KeyLayout& layout, LogFunction log, WatchFeed* feed, Responder* responder);
   ~Subscriber() override;
 
-  // The scripts wake waiters by sharded publish/subscribe. Before the first subscription.
+  // Whether the scripts wake waiters by sharded publish/subscribe. Set it before the first
+  // subscription.
   void set_sharded(bool sharded) { sharded_ = sharded; }
 
-  // The request is answered when the server has confirmed it, maybe at once.
+  // The request gets its response when the server has confirmed the subscription, maybe at once.
   // `daemon` names this daemon in wait queues. Handoffs to it then wake no other daemon.
   void Subscribe(uint64_t request_id, const KeyName& name, absl::string_view daemon);
   // The subscription lingers for a moment, because a contended key is soon waited for again.
@@ -40,13 +41,13 @@ class Subscriber final : private Connection::Owner, private ReplyHandler {
   // Emits kForced for each force-release, until Clear().
   void SubscribeForced();
   // The same as Subscribe() for the channels of a watch (watch_channels.h).
-  void SubscribeNews(uint64_t request_id, const WatchOp& watch);
+  void SubscribeWatch(uint64_t request_id, const WatchOp& watch);
   // Ends the subscriptions of all other watches.
-  void RetainNews(const std::vector<WatchOp>& watches);
+  void RetainWatches(const std::vector<WatchOp>& watches);
 
   void Flush();
 
-  // Forgets every subscription and closes the connection; those that were not confirmed are lost.
+  // Ends every subscription and closes the connection. Unconfirmed requests fail.
   void Clear();
   void Stop();
 
@@ -59,7 +60,7 @@ class Subscriber final : private Connection::Owner, private ReplyHandler {
     std::string handoff_channel;  // kKey
     bool wanted = false;
     bool confirmed_before = false;  // on an earlier connection: wake when it is confirmed again
-    int unconfirmed = 0;            // SUBSCRIBEs sent on this connection and not answered
+    int unconfirmed = 0;            // SUBSCRIBEs in flight on this connection
     std::vector<uint64_t> requests;
 
     bool in_slot() const { return kind == Kind::kKey || kind == Kind::kHandoff; }
@@ -82,14 +83,14 @@ class Subscriber final : private Connection::Owner, private ReplyHandler {
   void OnWatchMessage(const std::string& channel_name, absl::string_view message);
   void SendSubscribe(const std::string& channel_name, Channel* channel);
   void SendUnsubscribe(const std::string& channel_name, const Channel& channel);
-  // Of a cluster's server: the channel's slot has gone, or was never there.
+  // In a cluster: the channel's slot has left this server, or was never there.
   void OnUnsubscribed(const std::string& channel_name);
   void OnRefused();
   void Ping();
   void Connect();
   void StartPolling();
   void Poll();
-  void AnswerWithoutServer(Channel* channel);
+  void RespondWithoutServer(Channel* channel);
 
   const Connection::Options options_;
   uv_loop_t* const loop_;
@@ -98,7 +99,7 @@ class Subscriber final : private Connection::Owner, private ReplyHandler {
   const LogFunction log_;
   WatchFeed& feed_;
   Responder& responder_;
-  std::unique_ptr<Connection> connection_;  // null: nobody has subscribed
+  std::unique_ptr<Connection> connection_;  // null before the first subscription
   BeatTimer ping_timer_;
   uint64_t ping_turns_ = 0;
   UvTimer poll_timer_;
@@ -113,7 +114,7 @@ class Subscriber final : private Connection::Owner, private ReplyHandler {
   std::vector<std::string> to_poll_;  // the channels left in this round
   absl::flat_hash_map<std::string, Channel> channels_;
   bool sharded_ = false;
-  std::deque<std::string> asked_;  // sharded: subscriptions that are not answered
+  std::deque<std::string> asked_;  // sharded: the subscriptions in flight
   std::string last_failure_;
   std::string last_watch_message_;
   size_t last_watch_channel_bytes_ = 0;

@@ -52,7 +52,7 @@ bool WatchFeed::OnSubscribed(uint64_t request_id) {
 void WatchFeed::OnAnnounced(const Command& command, bool uninterrupted) {
   if (watching() && std::exchange(announced_, true) && !uninterrupted) OnGap();
   for (const StoreRequest& request : command.requests) {
-    responder_.Answer(request.id, Subscribed{});
+    responder_.Respond(request.id, Subscribed{});
     const auto& op = std::get<WatchOp>(request.op);
     if (std::ranges::count(watches_, op) > 0) Scan(op);
   }
@@ -100,8 +100,8 @@ void WatchFeed::OnMessage(absl::string_view message) {
     }
     if (!Covers(heard->news.name)) continue;
     tap_(*heard);
-    for (KeyNews& lost : ledger_.Hear(*heard, clock_.Now())) EmitNews(std::move(lost));
-    EmitNews(std::move(heard->news));
+    for (KeyNews& lost : ledger_.Hear(*heard, clock_.Now())) EmitEvent(std::move(lost));
+    EmitEvent(std::move(heard->news));
   }
   ArmExpiryTimer();
 }
@@ -114,9 +114,9 @@ void WatchFeed::OnGap() {
   EmitGap();
 }
 
-void WatchFeed::OnHeardElsewhere(const HeardNews& heard) {
+void WatchFeed::OnEventElsewhere(const HeardNews& heard) {
   if (!watching()) return;
-  for (KeyNews& lost : ledger_.HearFromElsewhere(heard, clock_.Now())) EmitNews(std::move(lost));
+  for (KeyNews& lost : ledger_.HearFromElsewhere(heard, clock_.Now())) EmitEvent(std::move(lost));
 }
 
 void WatchFeed::OnDataLost() {
@@ -191,7 +191,7 @@ void WatchFeed::OnExpiryTimer() {
   for (KeyName& name : due.look_at) {
     inspector_.Inspect({kFeedRequestId, InspectOp{std::move(name)}});
   }
-  for (KeyNews& lost : due.lost) EmitNews(std::move(lost));
+  for (KeyNews& lost : due.lost) EmitEvent(std::move(lost));
   if (due.gap) EmitGap();
   connection_.Flush();
   ArmExpiryTimer();
@@ -201,7 +201,7 @@ void WatchFeed::EmitGap() {
   responder_.Emit({StoreEvent::Kind::kNewsMissed, {}, {}, "watch events may have been missed"});
 }
 
-void WatchFeed::EmitNews(KeyNews news) {
+void WatchFeed::EmitEvent(KeyNews news) {
   StoreEvent event{StoreEvent::Kind::kNews, {}, {}, ""};
   event.news = std::make_shared<const KeyNews>(std::move(news));
   responder_.Emit(std::move(event));

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The watch events of one server. Scripts publish them while the state says that somebody watches,
+// The watch events of one server. Scripts publish them while the state says that a daemon watches,
 // which the feed confirms every kWatchRefresh. Redis expires keys silently, so the feed also checks
 // each known hold at its deadline.
 #pragma once
@@ -40,7 +40,7 @@ class WatchFeed {
   void OnRefused(uint64_t request_id) { starting_.erase(request_id); }
   // A Script::kWatch call was carried out. `uninterrupted`: the previous one was still in force.
   void OnAnnounced(const Command& command, bool uninterrupted);
-  // Repeats that somebody watches, if so.
+  // Confirms to the server that this daemon watches, if it does.
   void Announce();
   void End(const UnwatchOp& op = {});
   void OnDisconnected();
@@ -50,7 +50,7 @@ class WatchFeed {
   // Events may have been missed. Reports that, and reads the holds again.
   void OnGap();
   // Another node of the cluster has published this.
-  void OnHeardElsewhere(const HeardNews& heard);
+  void OnEventElsewhere(const HeardNews& heard);
   // The result of a request with kFeedRequestId.
   void OnRead(const Result& result);
   // The same for kFeedListingId.
@@ -72,7 +72,7 @@ class WatchFeed {
   void ArmExpiryTimer();
   void OnExpiryTimer();
   void EmitGap();
-  void EmitNews(KeyNews news);
+  void EmitEvent(KeyNews news);
 
   Connection& connection_;
   const KeyLayout& layout_;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Writes arguments in the order of their places (request_words.h), and ends the program where one
-// is left out or comes too late: a script would take it for another.
+// Writes a script's arguments, and checks each against its position (request_words.h). It aborts if
+// one is missing or out of order, because the script would read it as another.
 #pragma once
 
 #include <cstddef>
@@ -10,14 +10,14 @@
 namespace holdfast::redis {
 
 template <typename Writer>
-class InPlace {
+class InOrder {
  public:
-  InPlace(Writer* out, size_t first) : out_(out), next_(first) {}
+  InOrder(Writer* out, size_t first) : out_(out), next_(first) {}
 
   // Several parts make one argument.
   template <typename... Parts>
-  InPlace& Put(size_t place, const Parts&... parts) {
-    if (place != next_++) std::abort();
+  InOrder& Put(size_t position, const Parts&... parts) {
+    if (position != next_++) std::abort();
     out_->Arg(parts...);
     return *this;
   }
