@@ -170,13 +170,13 @@ void Servers::Accept(const std::string& host, const std::shared_ptr<Peer>& peer)
   server.clients[id] = {peer};
   peer->on_commands = [this, &server, id](std::vector<Args> commands) {
     world_.At(server.stalled_until,
-              [=, this, &server, run_id = server.run_id, commands = std::move(commands)]() mutable {
-                if (server.run_id == run_id) Serve(server, id, std::move(commands));
+              [=, this, &server, run_id = server.run_id, commands = std::move(commands)] {
+                if (server.run_id == run_id) Serve(server, id, commands);
               });
   };
 }
 
-void Servers::Serve(Server& server, int64_t client_id, std::vector<Args> commands) {
+void Servers::Serve(Server& server, int64_t client_id, const std::vector<Args>& commands) {
   if (!server.clients.contains(client_id)) return;
   Server::Client& client = server.clients.at(client_id);
   const int64_t offset = server.offset;
@@ -281,7 +281,7 @@ Value Servers::Redirect(Server& server, bool asking, const Args& keys) {
   const Server* const owner = primaries_[OwnerOf(slot)];
   const auto present = static_cast<size_t>(
       std::ranges::count_if(keys, [&](const auto& key) { return server.data.Has(key, NowMs()); }));
-  const Value try_again = Error("TRYAGAIN Multiple keys request during rehashing of slot");
+  Value try_again = Error("TRYAGAIN Multiple keys request during rehashing of slot");
   if (owner != &server) {
     if (!asking || !server.importing.contains(slot)) {
       return Error(absl::StrCat("MOVED ", slot, " ", owner->host, ":6379"));

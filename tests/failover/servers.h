@@ -90,7 +90,7 @@ class Servers {
   void CloseClients(Server& server);
   std::vector<Server*> ReplicasOf(const Server& primary);
 
-  void Serve(Server& server, int64_t client_id, std::vector<Args> commands);
+  void Serve(Server& server, int64_t client_id, const std::vector<Args>& commands);
   Value Run(Server& server, int64_t client_id, const Args& args);
   Value Eval(Server& server, bool asking, const Args& args);
   Value RunInScript(Server& server, const Args& args);
