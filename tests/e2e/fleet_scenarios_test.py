@@ -106,14 +106,16 @@ def test_a_daemon_that_stopped_cleanly_does_not_prolong_a_failover(fleet):
     assert verdict(client, KEY + "held") == "BUSY" and hold.is_valid()
 
 
-@pytest.mark.parametrize("ordering", ["barging", "fifo"])
-def test_waiters_at_farther_daemons_get_their_turns(fleet, ordering):
-    def work(session):
+@pytest.mark.parametrize(("ordering", "worker_type"), [("barging", RawSession), ("fifo", RawSession), ("barging", UnaryClient)])
+def test_waiters_at_farther_daemons_get_their_turns(fleet, ordering, worker_type):
+    def work(client):
         while not done.is_set():
-            hold = session.acquire(KEY, wait=50)
-            turns.append(hold.token)
+            hold = client.acquire(KEY, wait=50)
+            turns.append(hold)
             done.wait(0.05)
-            session.release(hold)
+            client.release(hold)
+            if worker_type is UnaryClient:
+                done.wait(0.005)  # the daemon keeps no record of a key that has only a sessionless lock
 
     def wait_in_turn(client):
         for _ in range(3):
@@ -129,7 +131,7 @@ def test_waiters_at_farther_daemons_get_their_turns(fleet, ordering):
     links[0].delay, links[1].delay = 0.005, 0.02
     turns, done = [], threading.Event()
     with ThreadPoolExecutor(4) as pool:
-        workers = [pool.submit(work, fleet.keep(RawSession(near.address))) for _ in range(2)]
+        workers = [pool.submit(work, fleet.keep(worker_type(near.address))) for _ in range(2)]
         try:
             until(lambda: len(turns) > 5, TIMEOUT, "the key is contended")
             list(pool.map(wait_in_turn, clients))

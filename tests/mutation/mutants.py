@@ -83,6 +83,7 @@ MUTANTS = [
     ("redlock-never-queues", TURNS, "turns.cc", "if (waited < kWaitBeforeQueueing) return;", "if (true) return;"),
     ("redlock-lost-vote-dequeues", TURNS, "turns.cc", "yields ? QueueAction::kDequeue", "yields || true ? QueueAction::kDequeue"),
     ("redlock-dead-daemon-stays", TURNS, "turns.cc", "member->Ask(op, [](const Result&) {});", "(void)member;"),
+    ("sessionless-handoffs-starve", ("sim", "Search.RedlockTurns"), "shared_queue.cc", "sessionless && !known.saw_grant", "false"),
     ("grant-in-grace", SIM, "lock_table_acquire.cc", "if (now < grace_until_) return InGrace", "if (false) return InGrace"),
     # The rules for choosing a daemon.
     ("stays-without-store", OUTAGES, "session_machine.cc", "return stream_.impaired && state_ !=", "return false && state_ !="),

@@ -215,9 +215,7 @@ class TurnsScenario {
   void StartDaemon(Nanos distance, int64_t workers) {
     RedlockDaemon& daemon = daemons_.emplace_back(&world, servers_, daemons_.size(), distance);
     world.Note(daemon.name, " starts, up to ms ", distance / kMillisecond, " away");
-    // A known fault, on every store: the engine forgets its count of local handoffs whenever a key
-    // has only a sessionless lock. So sessionless workers have a daemon to themselves.
-    const bool sessionless = workers == 1 && world.Chance(0.5);
+    const bool sessionless = world.Chance(0.4);
     for (; workers > 0; --workers) {
       Worker& worker = workers_.emplace_back(Worker{.daemon = &daemon, .waits_since = world.now()});
       worker.channel =

@@ -55,6 +55,7 @@ struct ReportedHolders {
 struct SharedQueueState {
   uint32_t barging = 0;          // how many barging waiters there are; they share one entry
   bool in_shared_queue = false;  // that entry may exist
+  bool saw_grant = false;        // the fields below come from a grant, and are not just defaults
   // Another daemon's waiter is first. The other two fields say how often, and since when, this
   // daemon has handed the key to its own waiters nonetheless.
   bool others_first = false;

@@ -224,7 +224,8 @@ bool Scheduler::SkipOverBound(Key& key, const KeyRequest& request) {
 
 bool Scheduler::CanHandOff(const Key& key, const KeyRequest& request) const {
   if (!IsRelease(request)) return false;
-  if (key.waiters().empty() || !shared_queue_.MayHandOffLocally(key)) return false;
+  if (key.waiters().empty() || !shared_queue_.MayHandOffLocally(key, request.ref.session.empty()))
+    return false;
   // A retry of what is being undone would be undone with it, if the store refused to do that first.
   if (key.first_waiter()->op_id == request.op_id) return false;
   // An attempt that may have been applied must be settled first. Otherwise a later undo of the same

@@ -98,10 +98,14 @@ void SharedQueue::NoteGranted(Waiter& waiter, const AcquireAttempt& attempt,
     if (state.own_handoffs++ == 0) state.own_since = ctx_.now;
   }
   state.others_first = granted.others_first;
+  state.saw_grant = true;
 }
 
-bool SharedQueue::MayHandOffLocally(const Key& key) const {
+bool SharedQueue::MayHandOffLocally(const Key& key, bool sessionless) const {
   const SharedQueueState& known = key.shared_queue();
+  // A sessionless lock does not keep the key's record, so what its grant showed may be lost. Then
+  // the store's queue decides.
+  if (sessionless && !known.saw_grant) return false;
   if (!known.others_first) return true;
   return key.first_waiter()->fifo_number == 0 && known.own_handoffs < limits::kMaxOwnHandoffs &&
          ctx_.now - known.own_since < limits::kMaxOwnTime;

@@ -32,8 +32,9 @@ class SharedQueue {
   void NoteGranted(Waiter& waiter, const AcquireAttempt& attempt, const Granted& granted);
 
   // Whether a release may hand the key to this daemon's first waiter. While another daemon is
-  // first, that is allowed only within kMaxOwnHandoffs and kMaxOwnTime.
-  bool MayHandOffLocally(const Key& key) const;
+  // first, that is allowed only within kMaxOwnHandoffs and kMaxOwnTime. `sessionless` describes the
+  // released hold.
+  bool MayHandOffLocally(const Key& key, bool sessionless) const;
 
   // The store keeps the key for `daemon` for `kept_for`. Does nothing if `daemon` is empty.
   void NoteReserved(Key& key, const SharedText& daemon, absl::Duration kept_for);
