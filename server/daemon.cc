@@ -70,7 +70,6 @@ engine::EngineOptions EngineOptionsOf(const Options& options, const std::string&
   to.default_lease = options.session_lease;
   to.default_max_hold = MaxHoldOf(options);
   to.default_fifo = options.default_fifo;
-  to.behind_proxy = options.behind_proxy;
   to.drain_linger = options.drain_linger;
   to.release_delays = options.release_delays;
   to.max_waiters = options.max_waiters;

@@ -4,8 +4,8 @@
 // store, into the daemon's record of the hold, and from there or from a resuming client into a
 // reclaim. So a term survives a failover without any code that names it.
 //
-// Code that converts the terms to another format unpacks them with a structured binding. A new
-// field then fails to compile in each place that must handle it. CONTRIBUTING.md has the recipe.
+// Code that converts the terms to another format unpacks them with a structured binding, so a new
+// field does not compile until each such place has been visited. CONTRIBUTING.md has the recipe.
 //
 // The lease and the max hold are not here. The daemon fills in their defaults, and the store
 // reports what remains of them in every response.

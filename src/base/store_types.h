@@ -91,8 +91,7 @@ struct Attempt {
 //  * For kWriterPatience after a waiting request for another mode got Busy, only a FIFO
 //    request whose entry is first in the queue joins.
 //  * A FIFO request neither acquires nor joins a key while another daemon's entry is first. Busy
-//  names
-//    that daemon, and a free key is reserved for it. Each daemon orders its own waiters.
+//    names that daemon, and a free key is reserved for it. Each daemon orders its own waiters.
 struct Acquire : Attempt {
   // SHARED, on one server of a Redlock: no owner joins a new ownership until a quorum has agreed on
   // its token (RenewOp::agreed). Granted::more_fit says whether that has happened.

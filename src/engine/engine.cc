@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/engine.h"
 
 #include <utility>
+
 #include "src/engine/api/errors.h"
 #include "src/engine/invariants.h"
 #include "src/engine/parts.h"
@@ -238,32 +238,33 @@ void Engine::OnStoreReply(StoreReply&& reply, BootTime now) {
   const bool renews = std::holds_alternative<ForClientRenewal>(asked->purpose);
   p.ctx.telemetry.RecordLatency(renews ? StoreOperation::kRenew : StoreOperation::kOther, reply,
                                 sent, now);
-  std::visit(Match{[&](ForSubscription& f) { p.scheduler.OnSubscribed(f.key, reply); },
-                   [&](ForHolders& f) { p.deadlocks.OnHolders(f.key, sent, &reply); },
-                   [&](ForClientRenewal& f) {
-                     if (f.hold == 0) p.usage.OnRenewal(f.sessionless, reply);
-                     p.renewals.OnReply(std::move(f), sent, reply);
-                   },
-                   [&](ForCut& f) { p.ctx.outbox.ReplyAll(f.callers, LostStatus(f.loss)); },
-                   [&](ForResume& f) { p.resumes.OnRenewed(f, sent, reply); },
-                   [&](ForTakeOver& f) {
-                     p.health.OnLeaseReply(reply);
-                     p.resumes.OnTakenOver(f, sent, reply);
-                   },
-                   [&](ForProbe& f) { p.health.OnProbed(f, reply); },
-                   [&](ForClose& f) { p.ctx.outbox.Send(f.channel, EndStream{}); },
-                   [&](ForDetails& f) { p.resumes.OnDetails(f, reply); },
-                   [&](ForLossProof& f) { p.loss_reports.OnChecked(f, reply); },
-                   [&](ForInspect& f) { p.inspection.OnReport(f, &reply); },
-                   [&](ForList& f) { p.inspection.OnPage(f, &reply); },
-                   [&](ForForce& f) {
-                     p.usage.OnForced(f, reply);
-                     p.operators.OnForced(f, &reply);
-                   },
-                   [&](ForSessionless& f) { p.usage.OnChecked(f.hold, reply); },
-                   [&](ForQuotaCheck& f) { p.usage.OnChecked(f, reply); },
-                   [&](ForWatch& f) { p.watches.OnReply(f.channel, reply); }},
-             asked->purpose);
+  std::visit(
+      Match{[&](ForSubscription& f) { p.scheduler.OnSubscribed(f.key, reply); },
+            [&](ForHolders& f) { p.deadlocks.OnHolders(f.key, sent, &reply); },
+            [&](ForClientRenewal& f) {
+              if (f.hold == 0) p.usage.OnRenewal(f.sessionless, reply);
+              p.renewals.OnReply(std::move(f), sent, reply);
+            },
+            [&](ForLeaseRollback& f) { p.ctx.outbox.ReplyAll(f.callers, LostStatus(f.loss)); },
+            [&](ForResume& f) { p.resumes.OnRenewed(f, sent, reply); },
+            [&](ForTakeOver& f) {
+              p.health.OnLeaseReply(reply);
+              p.resumes.OnTakenOver(f, sent, reply);
+            },
+            [&](ForHealthProbe& f) { p.health.OnProbed(f, reply); },
+            [&](ForClose& f) { p.ctx.outbox.Send(f.channel, EndStream{}); },
+            [&](ForDetails& f) { p.resumes.OnDetails(f, reply); },
+            [&](ForLossProof& f) { p.loss_reports.OnChecked(f, reply); },
+            [&](ForInspect& f) { p.inspection.OnReport(f, &reply); },
+            [&](ForList& f) { p.inspection.OnPage(f, &reply); },
+            [&](ForForce& f) {
+              p.usage.OnForced(f, reply);
+              p.operators.OnForced(f, &reply);
+            },
+            [&](ForSessionless& f) { p.usage.OnChecked(f.hold, reply); },
+            [&](ForQuotaCheck& f) { p.usage.OnChecked(f, reply); },
+            [&](ForWatch& f) { p.watches.OnReply(f.channel, reply); }},
+      asked->purpose);
   Finish(p);
 }
 

@@ -16,6 +16,7 @@
 #include <optional>
 #include <string>
 #include <vector>
+
 #include "src/base/clock.h"
 #include "src/base/ids.h"
 #include "src/base/store_types.h"

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/invariants.h"
 
 #include <algorithm>
 #include <iterator>
+
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
@@ -70,19 +70,19 @@ Fault CheckHolds(const Parts& parts) {
   return std::nullopt;
 }
 
-Fault CheckSteps(const Key& key) {
+Fault CheckRequests(const Key& key) {
   const RequestList& requests = key.requests().list;
   const auto in_flight =
       std::count_if(requests.begin(), requests.end(),
                     [](const KeyRequest& request) { return request.in_flight(); });
   const bool hands_over = in_flight == 2 && requests.front().attempt() == nullptr &&
                           std::next(requests.begin())->is_attempt(AttemptKind::kTry);
-  if (in_flight > 1 && !hands_over) return "two steps of one key in flight";
+  if (in_flight > 1 && !hands_over) return "two requests of one key in flight";
   for (RequestIt at = requests.begin(); at != requests.end(); ++at) {
     const Waiter* waiter = at->attempt() == nullptr ? nullptr : at->attempt()->waiter;
     if (waiter == nullptr) continue;
     const auto& own = waiter->requests;
-    if (std::count(own.begin(), own.end(), at) != 1) return "a waiter does not know its step";
+    if (std::count(own.begin(), own.end(), at) != 1) return "a waiter does not know its request";
   }
   return std::nullopt;
 }
@@ -93,7 +93,7 @@ Fault CheckKeys(const Parts& parts) {
       return absl::StrCat("key ", key->name.ToString(), " is not found by its id");
     }
     if (key->idle()) return absl::StrCat("key ", key->name.ToString(), " is idle but kept");
-    if (Fault fault = CheckSteps(*key)) return fault;
+    if (Fault fault = CheckRequests(*key)) return fault;
     const bool waits = !key->waiters().empty();
     if (!waits && parts.scheduler.IsSubscribed(*key)) return "a subscription that nobody needs";
     const bool asleep = parts.ctx.store_up && waits && key->schedule().retry_at.is_infinite() &&

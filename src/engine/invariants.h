@@ -6,6 +6,7 @@
 
 #include <optional>
 #include <string>
+
 #include "src/engine/parts.h"
 
 namespace holdfast::engine {

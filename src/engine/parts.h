@@ -5,6 +5,7 @@
 #pragma once
 
 #include <utility>
+
 #include "src/engine/core/context.h"
 #include "src/engine/holding/holds.h"
 #include "src/engine/holding/loss_reports.h"

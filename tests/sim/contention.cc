@@ -46,7 +46,7 @@ void Contention::DrawLimits() {
   }
   if (s_.seed % 5 == 2) options.policy = std::make_shared<SimPolicy>();
   if (s_.seed % 16 == 3) options.max_sessionless_holds = 1;
-  options.behind_proxy = world_.Chance(0.2);
+  s_.options.behind_proxy = world_.Chance(0.2);
   options.max_lease = absl::Milliseconds(400 * unit_);
   options.default_lease = options.max_lease * 3 / 4;
   options.default_max_hold = absl::InfiniteDuration();

@@ -122,7 +122,7 @@ Daemon::Daemon(World* world, const DaemonOptions& options, Backend* backend, Lin
       checker_(*checker),
       name_(absl::StrFormat("node%03d.", number)),
       handshake_options_{name_, "default", options.engine.max_lease,
-                         options.engine.default_max_hold, options.engine.behind_proxy},
+                         options.engine.default_max_hold, options.behind_proxy},
       process_(world, options.drift, [this] { Iterate(); }),
       ids_(name_),
       engine_(options.engine, &ids_),

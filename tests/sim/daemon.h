@@ -35,6 +35,7 @@ const Result* ResultOf(const engine::Event& event) {
 struct DaemonOptions {
   engine::EngineOptions engine;
   double drift = kUsualDrift;
+  bool behind_proxy = false;
   bool tiny_window = false;  // at most two store requests are in flight
   // The engine's consistency check costs more than a loop iteration.
   uint64_t iterations_per_check = 8;

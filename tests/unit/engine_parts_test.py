@@ -15,10 +15,12 @@ ENGINE = pathlib.Path(__file__).resolve().parents[2] / "src/engine"
 TOP = ("invariants", "engine", "parts")  # above all parts
 RECORDS = {"Hold": "records/hold.h", "Key": "records/key.h", "Waiter": "records/waiter.h",
            "Tenant": "records/tenant.h", "Session": "session/session.h"}
+TABLES = {"Hold": "holds_?", "Key": "keys_?", "Waiter": "queue_?", "Tenant": "tenants_?", "Session": "sessions_?"}
 # What follows a field that is assigned or changed in place, and what precedes one.
-WRITE_AFTER = r"(\.\w+)*(\s*[-+|]?=(?!=)|\+\+|--|\.(Mutable|Append|Add|Remove|Clear|Confirm|Resume|clear|erase|insert|push_back|try_emplace|reset)\()"
-WRITE_BEFORE = r"(\+\+|--|std::exchange\(|(?<![&\w])(?<!prefetch\()&|(?<!const )\b[A-Z]\w+& \w+ =\s+)"
-SESSION_INTERNALS = re.compile(r"session\)?(\.|->)(terms|state)\b|(\.|->)epochs\b|session_state::|src/base/epoch\.h\"")
+CHANGES = "Mutable|Append|Add|Remove|Clear|Confirm|Resume|clear|erase|insert|reset|splice|(push|pop)_\\w+|\\w*emplace\\w*"
+WRITE_AFTER = rf"(\.\w+|\[\w+\])*(\s*[-+*|&]?=(?!=)|\+\+|--|\.({CHANGES})\()"
+WRITE_BEFORE = r"(\+\+|--|std::(exchange|swap|erase\w*)\(|(?<![&\w])(?<!prefetch\()&|(?<!const )\b([A-Z]\w+|auto)& \w+ =\s+)"
+SESSION_INTERNALS = re.compile(r"session\)?(\.|->)(terms|state)\b|(\.|->)terms\.(ttl|has_ttl|direct|lease)\(|(\.|->)epochs\b|session_state::|src/base/epoch\.h\"")
 
 
 def snake(name):
@@ -79,7 +81,7 @@ def owners_of(record):
     for line in body.splitlines():
         if written := re.match(r"  // ---- Written by (.*)", line):
             files = written[1].split(", ")
-        elif field := re.match(r"  (?!static|//| )[^(=]* (\w+)( : 1)?( = .*)?;|  \S+ (mutable_\w+)\(", line):
+        elif field := re.match(r"  (?!static| )[^(=]*? (\w+)( : 1)?( = .*)?;|  \S+ (mutable_\w+)\(", line.partition("//")[0]):
             if files is None:
                 sys.exit(f"engine parts: {record} has a field without a `Written by` comment: {line}")
             owners[field[1] or field[4]] = files
@@ -89,8 +91,11 @@ def owners_of(record):
 def write_faults(name, text, records):
     text = re.sub(r"//.*", "", text)
     for record, owners in records.items():
-        variables = {record.lower(), *re.findall(rf"(?<!const )\b{record}[&*] (?:const )?([a-z]\w*)", text)}
-        holder = rf"(?:[\w.>-]*[.>])?\b(?:{'|'.join(variables)})(?:\.|->)"
+        # The record's usual name, variables of its type, and the results of its table's lookups.
+        lookup = rf"{TABLES[record]}\.\w+\((?:[^()]|\([^()]*\))*\)"
+        declared = rf"(?:(?<!const )\b{record}[&*] (?:const )?([a-z]\w*)|auto[&*]? (?:const )?(\w+) =[^;]*{lookup};)"
+        variables = {record.lower(), *(typed or deduced for typed, deduced in re.findall(declared, text))}
+        holder = rf"(?:[\w.>-]*[.>])?\b(?:{'|'.join(variables)}|{lookup}\)?)(?:\.|->)"
         for field, files in owners.items():
             writes = rf"{holder}{field}\b{WRITE_AFTER}|{WRITE_BEFORE}{holder}{field}\b(?!->)"
             if name not in files and re.search(rf"[.>]{field}\(" if field.startswith("mutable_") else writes, text):
@@ -100,7 +105,9 @@ def write_faults(name, text, records):
 def ownership_faults():
     records = {record: owners_of(record) for record in RECORDS}
     for example in ("hold.count = 0;", "++hold.session->tries;", "Hold* ours; ours->renewal.again = true;",
-                    "key->mutable_requests();", "Renewal& renewal = hold.renewal;", "session.holds.erase(id);"):
+                    "key->mutable_requests();", "Renewal& renewal = hold.renewal;", "session.holds.erase(id);",
+                    "hold.lost = true;", "waiter.max_hold = {};", "auto* h = holds_.Find(id); h->count = 0;",
+                    "NotNull(holds_.Named(id)).count = 0;", "auto& r = hold.renewal;", "session.losses[id] = r;"):
         if not list(write_faults("other.cc", example, records)):
             sys.exit(f"engine parts: the rule of ownership does not catch `{example}`")
     for path in sorted([*ENGINE.rglob("*.h"), *ENGINE.rglob("*.cc")]):

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <limits>
 #include <optional>
+
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"

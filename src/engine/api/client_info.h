@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+
 #include "src/base/shared_text.h"
 
 namespace holdfast::engine {

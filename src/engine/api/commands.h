@@ -16,7 +16,7 @@
 #include <string>
 #include <variant>
 #include <vector>
-#include "absl/status/status.h"
+
 #include "absl/time/time.h"
 #include "src/base/clock.h"
 #include "src/base/names.h"

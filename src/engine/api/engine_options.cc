@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/api/engine_options.h"
 
 #include "absl/strings/match.h"

@@ -6,6 +6,7 @@
 #include <memory>
 #include <string>
 #include <vector>
+
 #include "absl/time/time.h"
 #include "src/base/ids.h"
 #include "src/base/limits.h"
@@ -27,7 +28,7 @@ inline SharedText NewDaemonId(IdSource& ids) { return ids.NewShortId().view().su
 struct EngineOptions {
   // How other daemons know this one until it restarts. Empty: the engine makes an id.
   SharedText daemon_id;
-  // Its counters exist from the start. Commands always name their namespace.
+  // Only used to create this namespace's counters at the start.
   SharedText default_namespace = "default";
   absl::Duration default_lease = limits::kDefaultLease;
   absl::Duration max_lease = limits::kDefaultMaxLease;
@@ -35,9 +36,8 @@ struct EngineOptions {
   absl::Duration default_max_hold = limits::kDefaultMaxHold;
   // The ordering of a request that sets none: FIFO if true, else BARGING.
   bool default_fifo = false;
-  // A closed connection does not prove that the client has ended, so its session waits for the TTL.
-  bool behind_proxy = false;
-  // How long a drain watches for the end of direct clients that have left with their holds.
+  // How long a drain waits, so that it can release the holds of a detached direct client that
+  // exits.
   absl::Duration drain_linger;
   // How long a key stays blocked after a hold has ended without a release. At most
   // kMaxReleaseDelays rules.

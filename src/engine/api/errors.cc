@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/api/errors.h"
 
 #include <string>
+
 #include "absl/strings/str_cat.h"
 #include "src/base/status.h"
 

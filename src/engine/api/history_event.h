@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+
 #include "src/base/clock.h"
 #include "src/base/key_news.h"
 #include "src/base/names.h"

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/api/hold_id.h"
 
 #include <cstdint>
 #include <optional>
+
 #include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "src/base/limits.h"
 
 namespace holdfast::engine {
 namespace {

@@ -12,11 +12,9 @@
 
 #include <cstdint>
 #include <string>
-#include "absl/strings/numbers.h"
-#include "absl/strings/str_cat.h"
+
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
-#include "src/base/limits.h"
 #include "src/base/shared_text.h"
 #include "src/engine/api/client_info.h"
 #include "src/engine/api/commands.h"

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/api/validate.h"
 
 #include "absl/container/flat_hash_map.h"

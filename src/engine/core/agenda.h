@@ -11,6 +11,7 @@
 #include <deque>
 #include <utility>
 #include <vector>
+
 #include "src/engine/api/events.h"
 #include "src/engine/records/key.h"
 #include "src/engine/support/environment.h"

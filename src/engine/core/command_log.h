@@ -15,8 +15,9 @@
 
 #include <cstdint>
 #include <deque>
-#include <string>
 #include <variant>
+#include <vector>
+
 #include "src/base/clock.h"
 #include "src/base/large_map.h"
 #include "src/engine/api/events.h"

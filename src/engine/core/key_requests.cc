@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/core/key_requests.h"
 
 #include <algorithm>
 #include <iterator>
 #include <utility>
+
 #include "absl/strings/str_cat.h"
+#include "src/base/check.h"
 #include "src/engine/api/errors.h"
 #include "src/engine/api/hold_id.h"
 
@@ -220,7 +221,7 @@ void KeyRequests::Drop(Key& key, RequestIt at) {
 }
 
 Callers* KeyRequests::CallersOfRelease(LocalId release) {
-  return &releases_.at(release)->release()->callers;
+  return &NotNull(releases_.at(release)->release()).callers;
 }
 
 void KeyRequests::NoteFailure(Key& key, RequestIt at, const StoreFailure& failure) {

@@ -7,7 +7,6 @@
 // attempt behind it may be in flight too. An attempt and its waiter point to each other.
 #pragma once
 
-#include <string>
 #include "src/base/large_map.h"
 #include "src/base/store_types.h"
 #include "src/engine/core/agenda.h"

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <memory>
+
 #include "src/base/large_map.h"
 #include "src/base/names.h"
 #include "src/engine/records/key.h"

@@ -4,10 +4,11 @@
 // purpose of each request, so that engine.cc can route the store's response to the part that asked.
 #pragma once
 
+#include <memory>
 #include <optional>
-#include <string>
 #include <utility>
 #include <variant>
+
 #include "absl/types/span.h"
 #include "src/base/large_map.h"
 #include "src/base/store_types.h"
@@ -41,7 +42,7 @@ struct ForClientRenewal {
   HoldRef sessionless = {};  // if `hold` is 0
 };
 // Removes the extension that a renewal gave to a lost hold. Then the callers get the loss.
-struct ForCut {
+struct ForLeaseRollback {
   Callers callers;
   LossReason loss = LossReason::kLeaseExpired;
 };
@@ -77,7 +78,8 @@ struct ForForce {
   bool immediate = false;
   SharedText principal = {};
 };
-struct ForProbe {
+// Checks that the store responds, for a client that looks for a healthy daemon.
+struct ForHealthProbe {
   uint64_t channel = 0;
   bool from_other_store = false;
 };
@@ -99,9 +101,9 @@ struct ForQuotaCheck {
 };
 
 struct InFlight {
-  std::variant<ForSubscription, ForHolders, ForClientRenewal, ForCut, ForResume, ForTakeOver,
-               ForDetails, ForLossProof, ForInspect, ForList, ForForce, ForProbe, ForClose,
-               ForWatch, ForSessionless, ForQuotaCheck>
+  std::variant<ForSubscription, ForHolders, ForClientRenewal, ForLeaseRollback, ForResume,
+               ForTakeOver, ForDetails, ForLossProof, ForInspect, ForList, ForForce, ForHealthProbe,
+               ForClose, ForWatch, ForSessionless, ForQuotaCheck>
       purpose;
   BootTime sent;
 };
@@ -159,7 +161,8 @@ class Outbox {
   }
   // Responds to an acquire that fails before it is queued, and counts it.
   void RefuseAcquire(const SharedText& ns, ReplyTo to, const absl::Status& why);
-  // A grant of the hold is being sent on this channel.
+  // A grant of the hold is being sent on this channel. Updates Hold::notified_channel and
+  // Hold::client_count.
   static void NoteNotified(Hold& hold, uint64_t channel);
   // Adds a retry to the callers of a command in progress. False: there are too many, and the retry
   // was refused.

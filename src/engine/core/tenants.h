@@ -5,6 +5,7 @@
 #pragma once
 
 #include <memory>
+
 #include "absl/container/flat_hash_map.h"
 #include "src/engine/api/access.h"
 #include "src/engine/records/tenant.h"

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/core/watch_publisher.h"
 
 #include <utility>

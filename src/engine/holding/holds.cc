@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/holding/holds.h"
 
 #include <algorithm>
 #include <utility>
+
 #include "src/base/limits.h"
 #include "src/base/lock_modes.h"
 #include "src/engine/api/errors.h"
@@ -61,16 +61,6 @@ void SetTerms(const HoldRequest& request, BootTime sent, absl::Duration max_hold
   }
   // A re-entry does not move it. If a force-release brings it nearer, the next renewal shows that.
   details.max_hold_end = max_hold_end;
-}
-
-// From the store's report on a hold that was granted by another daemon.
-void SetStoredDetails(const HolderState& stored, const Environment& env, Hold* hold) {
-  if (!stored.note.empty()) hold->details.Mutable().terms.note = stored.note;
-  AgeTracker& ages = env.telemetry.Of(hold->key->name.ns).holds;
-  ages.Remove(hold->granted);
-  // Negative if the hold is older than this machine's boot.
-  hold->granted = BootTime::FromNanos(env.now.nanos() - absl::ToInt64Nanoseconds(stored.held_for));
-  ages.Add(hold->granted);
 }
 
 }  // namespace
@@ -164,8 +154,13 @@ Hold& Holds::Record(const HoldRequest& request, const Granted& granted, BootTime
   return hold;
 }
 
-void Holds::Restore(Hold& hold, const HolderState& stored) {
-  SetStoredDetails(stored, ctx_, &hold);
+void Holds::CopyStoredDetails(Hold& hold, const HolderState& stored) {
+  if (!stored.note.empty()) hold.details.Mutable().terms.note = stored.note;
+  AgeTracker& ages = ctx_.telemetry.Of(hold.key->name.ns).holds;
+  ages.Remove(hold.granted);
+  // Negative if the hold is older than this machine's boot.
+  hold.granted = BootTime::FromNanos(ctx_.now.nanos() - absl::ToInt64Nanoseconds(stored.held_for));
+  ages.Add(hold.granted);
 }
 
 void Holds::Extend(Hold& hold, BootTime lease_end) {
@@ -300,7 +295,7 @@ void Holds::Drop(Hold& hold) {
   ctx_.agenda.NoteMayBeFree(key);
 }
 
-void Holds::LoseReplaced(const Key& key, absl::string_view owner, Mode granted) {
+void Holds::LoseReplaced(Key& key, absl::string_view owner, Mode granted) {
   // A copy, because the loop deletes holds.
   const std::vector<Hold*> known(key.holds.begin(), key.holds.end());
   for (Hold* hold : known) {
@@ -321,7 +316,7 @@ bool Holds::IsOver(Hold& hold) {
   return false;
 }
 
-void Holds::NotifyContended(const Key& key) {
+void Holds::NotifyContended(Key& key) {
   for (Hold* hold : key.holds) {
     const Session* const session = hold->session;
     if (hold->contended || hold->partial || session->channel() == 0) continue;

@@ -7,8 +7,8 @@
 #pragma once
 
 #include <memory>
-#include <string>
-#include <vector>
+#include <optional>
+
 #include "absl/strings/string_view.h"
 #include "src/base/large_map.h"
 #include "src/base/store_types.h"
@@ -57,7 +57,7 @@ class Holds {
   // successful request went to the store.
   Hold& Record(const HoldRequest& request, const Granted& granted, BootTime sent);
   // Copies the note and the age of a hold that was taken over from the store's report.
-  void Restore(Hold& hold, const HolderState& stored);
+  void CopyStoredDetails(Hold& hold, const HolderState& stored);
   // The store keeps the hold at least until `lease_end`.
   void Extend(Hold& hold, BootTime lease_end);
   // Records a progress heartbeat. `promised` sets their interval, unless the hold has one.
@@ -72,7 +72,7 @@ class Holds {
   void EndRelease(Hold& hold, std::optional<uint32_t> left = std::nullopt);
   void SetCount(Hold& hold, uint32_t count);
   // Notifies each holder of the key, once, that the key has a waiter.
-  void NotifyContended(const Key& key);
+  void NotifyContended(Key& key);
 
   // ---- Ends. Each may delete the record.
 
@@ -83,7 +83,7 @@ class Holds {
   void LoseMissing(Hold& hold, const HoldGone& gone);
   // The store has granted the key to `owner`. Loses the holds that cannot exist beside that grant,
   // except for those whose release is pending.
-  void LoseReplaced(const Key& key, absl::string_view owner, Mode granted);
+  void LoseReplaced(Key& key, absl::string_view owner, Mode granted);
   // The client has stopped working under the hold, so it is released in the store.
   void Acknowledge(Hold& hold);
   // Releases the hold without a request by its client. After an unconfirmed resume that has no

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/holding/loss_reports.h"
 
 #include <utility>
+
 #include "src/base/limits.h"
 #include "src/engine/records/hold_telemetry.h"
 

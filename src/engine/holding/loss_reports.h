@@ -24,6 +24,7 @@
 #include <deque>
 #include <optional>
 #include <utility>
+
 #include "absl/container/btree_map.h"
 #include "absl/container/flat_hash_map.h"
 #include "src/engine/core/context.h"

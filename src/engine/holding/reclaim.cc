@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/holding/reclaim.h"
 
 #include <algorithm>
+
 #include "src/base/limits.h"
 #include "src/engine/core/outbox.h"
 

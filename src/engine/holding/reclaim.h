@@ -7,7 +7,6 @@
 // If the client releases the hold first, the release counts as successful.
 #pragma once
 
-#include <string>
 #include "src/base/store_types.h"
 #include "src/engine/records/hold.h"
 #include "src/engine/records/key.h"

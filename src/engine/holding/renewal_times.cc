@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/holding/renewal_times.h"
 
 #include <algorithm>
 #include <bit>
+
 #include "absl/numeric/int128.h"
 #include "src/base/limits.h"
 

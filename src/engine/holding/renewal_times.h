@@ -10,6 +10,7 @@
 
 #include <cstddef>
 #include <cstdint>
+
 #include "src/base/clock.h"
 
 namespace holdfast::engine {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/holding/usage_tracker.h"
 
 #include <algorithm>
 #include <utility>
+
 #include "src/engine/holding/reclaim.h"
 
 namespace holdfast::engine {

@@ -20,6 +20,7 @@
 #include <optional>
 #include <utility>
 #include <vector>
+
 #include "absl/container/btree_map.h"
 #include "absl/container/flat_hash_map.h"
 #include "src/base/large_map.h"

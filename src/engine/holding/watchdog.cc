@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/holding/watchdog.h"
 
 #include <algorithm>
 #include <optional>
 #include <utility>
+
 #include "absl/container/inlined_vector.h"
 #include "src/base/limits.h"
 #include "src/engine/api/errors.h"
@@ -274,7 +274,7 @@ void Watchdog::CutLease(const Hold& hold, Callers callers) {
   if (hold.session->outlives_stream()) return ctx_.outbox.ReplyAll(callers, LostStatus(hold.loss));
   ForceOp cut{hold.key->name, hold.hold_id, /*immediate=*/false};
   cut.within = std::max(hold.lease_end - ctx_.now, absl::Milliseconds(1));
-  ctx_.outbox.Request(std::move(cut), ForCut{std::move(callers), hold.loss});
+  ctx_.outbox.Request(std::move(cut), ForLeaseRollback{std::move(callers), hold.loss});
 }
 
 }  // namespace holdfast::engine

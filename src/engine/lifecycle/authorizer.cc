@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/lifecycle/authorizer.h"
 
 #include <type_traits>
 #include <utility>
+
 #include "absl/strings/str_cat.h"
+#include "src/base/check.h"
 #include "src/base/status.h"
 
 namespace holdfast::engine {

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/lifecycle/operators.h"
 
 #include <algorithm>
 #include <iterator>
 #include <utility>
-#include "src/base/limits.h"
+
 #include "src/base/status.h"
 #include "src/engine/api/errors.h"
 #include "src/engine/api/validate.h"

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <vector>
+
 #include "src/base/store_types.h"
 #include "src/engine/core/context.h"
 #include "src/engine/holding/holds.h"

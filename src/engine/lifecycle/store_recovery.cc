@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/lifecycle/store_recovery.h"
 
 #include "src/engine/api/errors.h"
@@ -90,7 +89,7 @@ bool StoreRecovery::ContinueReclaim(DeferredTask& task) {
 bool StoreRecovery::ContinueFail(DeferredTask& task) {
   LocalId id = 0;
   if (ctx_.store_up || !task.PopNext(ctx_.keys.busy(), &id)) return false;
-  if (const Key* key = ctx_.keys.Find(id)) {
+  if (Key* const key = ctx_.keys.Find(id)) {
     scheduler_.FailTriesThatDoNotWait(*key, ctx_.StoreUnreachable());
   }
   return true;

@@ -9,6 +9,8 @@
 
 #include <cstdint>
 #include <deque>
+#include <string>
+
 #include "src/base/store_types.h"
 #include "src/engine/core/context.h"
 #include "src/engine/holding/holds.h"
@@ -22,18 +24,19 @@ class StoreRecovery {
   StoreRecovery(Context* ctx, Holds* holds, Watchdog* watchdog, Scheduler* scheduler)
       : ctx_(*ctx), holds_(*holds), watchdog_(*watchdog), scheduler_(*scheduler) {}
 
+  // `window` is StoreEvent::window.
   void OnUp(size_t window);
   void OnDown(const std::string& why);
+  // StoreEvent::kForgot. It starts a new Environment::store_generation.
   void OnDataLoss();
   void OnGrace(absl::Duration remaining);
   // To be called after each input.
   void ReportIfReclaimed();
 
-  // One step of the tasks kWakeKeys and kStoreUp, kReclaim, and kStoreDown. False: the task is
-  // done.
-  bool ContinueWake(DeferredTask& task);
-  bool ContinueReclaim(DeferredTask& task);
-  bool ContinueFail(DeferredTask& task);
+  // Each runs one step of a task, and returns false when that is done.
+  bool ContinueWake(DeferredTask& task);     // kWakeKeys and kStoreUp
+  bool ContinueReclaim(DeferredTask& task);  // kReclaim
+  bool ContinueFail(DeferredTask& task);     // kStoreDown
 
  private:
   enum class ReclaimState {

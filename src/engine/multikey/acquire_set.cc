@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/multikey/acquire_set.h"
 
 #include <utility>
+
 #include "src/base/status.h"
 
 namespace holdfast::engine {

@@ -6,8 +6,8 @@
 
 #include <algorithm>
 #include <optional>
-#include <string>
 #include <vector>
+
 #include "absl/time/time.h"
 #include "src/base/clock.h"
 #include "src/base/limits.h"

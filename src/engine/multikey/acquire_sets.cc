@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/multikey/acquire_sets.h"
 
 #include <algorithm>
 #include <utility>
-#include "absl/strings/str_cat.h"
+
+#include "src/base/check.h"
 #include "src/base/limits.h"
 #include "src/base/status.h"
 #include "src/engine/api/stored_note.h"

@@ -17,6 +17,7 @@
 #pragma once
 
 #include <memory>
+
 #include "src/base/clock.h"
 #include "src/base/large_map.h"
 #include "src/engine/core/context.h"

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/observe/inspection.h"
 
 #include <algorithm>
 #include <utility>
+
 #include "absl/functional/function_ref.h"
 #include "src/base/limits.h"
 #include "src/engine/api/errors.h"

@@ -4,6 +4,8 @@
 // waiters and sessions from this engine. It changes no record.
 #pragma once
 
+#include <vector>
+
 #include "src/base/store_types.h"
 #include "src/engine/core/context.h"
 #include "src/engine/holding/holds.h"

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/observe/watches.h"
 
 #include <algorithm>
 #include <utility>
+
 #include "absl/strings/str_cat.h"
 #include "src/base/limits.h"
 #include "src/base/status.h"

@@ -9,8 +9,8 @@
 
 #include <deque>
 #include <memory>
-#include <string>
-#include <vector>
+
+#include "absl/container/btree_map.h"
 #include "absl/container/flat_hash_map.h"
 #include "src/base/key_news.h"
 #include "src/base/store_types.h"

@@ -6,8 +6,8 @@
 // There may be a million holds, so what few of them need is in HoldDetails.
 #pragma once
 
-#include <string>
 #include <vector>
+
 #include "absl/container/inlined_vector.h"
 #include "absl/time/time.h"
 #include "src/base/clock.h"

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/records/hold_telemetry.h"
 
 #include <algorithm>

@@ -9,8 +9,8 @@
 
 #include <list>
 #include <memory>
-#include <string>
 #include <vector>
+
 #include "src/base/clock.h"
 #include "src/base/store_types.h"
 #include "src/engine/records/hold_list.h"

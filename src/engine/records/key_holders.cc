@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/records/key_holders.h"
 
 #include <algorithm>
 #include <utility>
+
 #include "src/base/limits.h"
 #include "src/engine/records/hold.h"
 

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <vector>
+
 #include "src/engine/records/key.h"
 #include "src/engine/support/environment.h"
 

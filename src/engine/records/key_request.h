@@ -7,8 +7,8 @@
 #pragma once
 
 #include <list>
-#include <string>
 #include <variant>
+
 #include "src/base/clock.h"
 #include "src/base/store_types.h"
 #include "src/engine/support/callers.h"

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/records/tenant.h"
 
 #include "absl/strings/str_cat.h"

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstddef>
+
 #include "absl/container/btree_set.h"
 #include "absl/status/status.h"
 #include "src/base/clock.h"

@@ -5,7 +5,7 @@
 #pragma once
 
 #include <list>
-#include <string>
+
 #include "absl/container/inlined_vector.h"
 #include "absl/time/time.h"
 #include "src/base/clock.h"

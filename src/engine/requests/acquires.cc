@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/requests/acquires.h"
 
 #include <algorithm>
 #include <utility>
-#include "absl/strings/str_cat.h"
+
 #include "src/base/limits.h"
 #include "src/base/lock_modes.h"
 #include "src/base/status.h"

@@ -6,6 +6,7 @@
 
 #include <memory>
 #include <optional>
+
 #include "src/engine/core/context.h"
 #include "src/engine/requests/retries.h"
 #include "src/engine/waiting/admission.h"

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/requests/grants.h"
 
 #include <algorithm>
 #include <utility>
+
 #include "absl/strings/str_cat.h"
 #include "src/base/limits.h"
 #include "src/base/lock_modes.h"
@@ -260,7 +260,7 @@ void Grants::Deliver(const Waiter& waiter, const KeyRequest& request, const Gran
   }
 }
 
-void Grants::CheckDisplaced(const Key& key, const Busy& busy) {
+void Grants::CheckDisplaced(Key& key, const Busy& busy) {
   if (!HeldAlone(key) || busy.holders.empty()) return;
   Hold& ours = *key.holds.front();
   if (ours.session->resumable() && busy.holders.front().owner != ours.owner)

@@ -46,7 +46,7 @@ class Grants {
   // Decides when the key's other waiters try next.
   void ScheduleWaiters(Key& key, const SharedText& owner, const Granted& granted);
   // Another owner in place of a hold of this daemon suggests a release elsewhere. A renewal checks.
-  void CheckDisplaced(const Key& key, const Busy& busy);
+  void CheckDisplaced(Key& key, const Busy& busy);
   void OnBusy(Key& key, const KeyRequest& request, Busy busy);
   void OnGrace(Key& key, const KeyRequest& request, absl::Duration remaining);
   void OnFailure(Key& key, const KeyRequest& request, const StoreFailure& failure);

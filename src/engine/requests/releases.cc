@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/requests/releases.h"
 
 #include <utility>
 #include <vector>
-#include "absl/strings/str_cat.h"
+
 #include "src/base/status.h"
 #include "src/engine/api/errors.h"
 #include "src/engine/api/validate.h"

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/requests/renewals.h"
 
 #include <algorithm>
 #include <utility>
+
 #include "src/base/limits.h"
 #include "src/base/status.h"
 #include "src/engine/api/errors.h"

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/requests/retries.h"
 
 #include <utility>
+
 #include "absl/hash/hash.h"
 #include "absl/strings/str_cat.h"
+#include "src/base/check.h"
 #include "src/base/status.h"
 
 namespace holdfast::engine {

@@ -7,7 +7,7 @@
 
 #include <cstdint>
 #include <optional>
-#include <string>
+
 #include "src/engine/core/context.h"
 #include "src/engine/holding/holds.h"
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/session/ending.h"
 
 #include <algorithm>
+
 #include "src/base/limits.h"
 #include "src/base/status.h"
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The epochs of one record of a session. src/base/epoch.h has the arithmetic and its reasons.
+// The epochs that this daemon uses for a session. src/base/epoch.h has the arithmetic and its
+// reasons.
 //
 //   open:     the epoch of the first secret
 //   resume:   a tentative epoch, shared by all attempts that present the same secret
@@ -10,6 +11,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+
 #include "absl/container/inlined_vector.h"
 #include "src/base/epoch.h"
 
@@ -41,7 +43,8 @@ class Epochs {
 
   // For requests that the client asked for, and for renewals.
   uint64_t current() const { return current_; }
-  // For releases that the client did not ask for. Before the confirmation they have no effect.
+  // For releases that the client did not ask for. Until the client confirms, they cannot reach a
+  // hold that a resume has taken over.
   uint64_t cleanup() const { return CleanupEpoch(current_); }
   // For a queued request that was made under `epoch`. One of an earlier record keeps its own.
   uint64_t Latest(uint64_t epoch) const { return first_ <= epoch ? current_ : epoch; }
@@ -54,7 +57,8 @@ class Epochs {
   bool began_with_resume() const { return IsTentative(first_); }
   bool raised() const { return current_ != first_; }
 
-  // How a resume that presents a secret with this epoch relates to the record.
+  // ---- How a resume that presents a secret with this epoch relates to the record
+
   // A later attempt has been confirmed.
   bool IsStale(uint64_t presented) const { return TentativeEpoch(presented) < current_; }
   // The unconfirmed attempt presented the same secret.

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/session/health_reports.h"
 
 #include <algorithm>
 #include <utility>
+
 #include "src/base/features.h"
 #include "src/engine/api/validate.h"
 
@@ -57,10 +57,10 @@ void HealthReports::Handle(Probe command) {
   }
   if (!names_key) read.name = {ctx_.options.default_namespace, "probe"};
   ctx_.outbox.Request(InspectOp{std::move(read.name)},
-                      ForProbe{command.channel, command.from_other_store});
+                      ForHealthProbe{command.channel, command.from_other_store});
 }
 
-void HealthReports::OnProbed(const ForProbe& probe, const StoreReply& reply) {
+void HealthReports::OnProbed(const ForHealthProbe& probe, const StoreReply& reply) {
   if (ctx_.sessions.OfChannel(probe.channel) != nullptr) return;  // its client did not wait
   // Equal stores can have different ids, so only the missing lock shows that this is another.
   const auto* const report = std::get_if<KeyReport>(&reply.result);

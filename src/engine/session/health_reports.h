@@ -23,7 +23,7 @@ class HealthReports {
       : ctx_(*ctx), watchdog_(*watchdog), queue_(*queue) {}
 
   void Handle(Probe command);
-  void OnProbed(const ForProbe& probe, const StoreReply& reply);
+  void OnProbed(const ForHealthProbe& probe, const StoreReply& reply);
 
   // The stream has just opened a session, or tried to, and asks for reports.
   void Subscribe(uint64_t channel);

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/session/resumes.h"
 
 #include <algorithm>
 #include <utility>
+
 #include "src/base/check.h"
 #include "src/base/limits.h"
 #include "src/base/status.h"
@@ -314,7 +314,7 @@ void Resumes::OnDetails(const ForDetails& asked, const StoreReply& reply) {
   const auto* report = std::get_if<KeyReport>(&reply.result);
   if (hold == nullptr || report == nullptr) return;
   for (const HolderState& stored : report->holders) {
-    if (stored.hold_id == hold->hold_id) holds_.Restore(*hold, stored);
+    if (stored.hold_id == hold->hold_id) holds_.CopyStoredDetails(*hold, stored);
   }
 }
 

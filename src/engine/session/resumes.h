@@ -8,10 +8,11 @@
 // (src/base/epoch.h). A hold that the store has lost is reclaimed from the client's grant.
 //
 // A session that returns to the same daemon keeps its queue entries and recorded responses. What
-// the client neither names nor sends again is released (Resumed).
+// the client neither names nor sends again is released when the command Resumed arrives.
 #pragma once
 
 #include <vector>
+
 #include "src/base/large_map.h"
 #include "src/engine/core/context.h"
 #include "src/engine/holding/holds.h"
@@ -77,7 +78,8 @@ class Resumes {
   absl::Status CheckTakeOver(const Session& session, const KnownHold& known) const;
   void RecordTakeOver(Session& session, const KnownHold& known, const Granted& granted,
                       BootTime sent);
-  // A renewal shows a force-release only by an earlier max hold, so not during the last lease.
+  // A renewal reveals a force-release by a shorter max hold. In the last lease it cannot, so this
+  // reads the hold.
   void CheckIfRevoked(const Hold& hold, HoldCheck&& check);
   // Removes the check and returns its session. Null: the stream that waited for it has gone.
   Session* TakeCompleted(uint64_t number, HoldCheck* check);

@@ -17,6 +17,7 @@
 #include <optional>
 #include <string>
 #include <variant>
+
 #include "absl/container/btree_set.h"
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/status.h"

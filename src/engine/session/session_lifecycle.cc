@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/session/session_lifecycle.h"
 
 #include <algorithm>
 #include <utility>
+
+#include "src/base/check.h"
 #include "src/base/limits.h"
 #include "src/base/status.h"
 #include "src/engine/api/validate.h"

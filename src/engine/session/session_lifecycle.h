@@ -9,6 +9,7 @@
 #pragma once
 
 #include <optional>
+
 #include "src/engine/core/context.h"
 #include "src/engine/holding/holds.h"
 #include "src/engine/multikey/acquire_sets.h"

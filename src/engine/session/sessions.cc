@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/session/sessions.h"
 
 #include <algorithm>
 #include <utility>
-#include "src/base/limits.h"
+
 #include "src/base/status.h"
 
 namespace holdfast::engine {
@@ -124,7 +123,7 @@ bool Sessions::IsOver(LocalId id, LocalId begun) const {
 absl::Status Sessions::WhyOver(LocalId id) const {
   const Session* session = Find(id);
   if (session != nullptr && session->ending()) {
-    const absl::Status& status = session->as<session_state::Ending>()->status;
+    const absl::Status& status = NotNull(session->as<session_state::Ending>()).status;
     return status.ok() ? Fail(Reason::kSessionNotFound, "session_id",
                               "the session ended while this command was waiting")
                        : status;

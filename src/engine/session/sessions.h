@@ -6,8 +6,7 @@
 
 #include <deque>
 #include <memory>
-#include <optional>
-#include <string>
+
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"

@@ -8,6 +8,7 @@
 #include <optional>
 #include <utility>
 #include <vector>
+
 #include "absl/container/btree_set.h"
 #include "absl/container/inlined_vector.h"
 #include "absl/time/time.h"

@@ -10,6 +10,7 @@
 
 #include <cstddef>
 #include <cstdint>
+
 #include "absl/container/flat_hash_map.h"
 
 namespace holdfast::engine {

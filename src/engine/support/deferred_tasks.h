@@ -12,6 +12,7 @@
 #include <functional>
 #include <utility>
 #include <vector>
+
 #include "absl/time/time.h"
 #include "src/base/clock.h"
 #include "src/engine/support/callers.h"

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/support/environment.h"
 
 #include <algorithm>
 #include <charconv>
 #include <utility>
+
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "src/base/durations.h"

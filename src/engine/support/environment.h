@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+
 #include "absl/status/status.h"
 #include "src/base/clock.h"
 #include "src/base/ids.h"
@@ -31,7 +32,7 @@ struct Environment {
   const EngineOptions options;
   IdSource* const ids;
   const SharedText daemon;  // the id by which other daemons know this one, until it restarts
-  // Write-only, like a log: no decision depends on it.
+  // Like a log: only other telemetry depends on it.
   mutable Telemetry telemetry{options.default_namespace};
 
   BootTime now;  // the time of the current input

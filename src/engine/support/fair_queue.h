@@ -6,6 +6,7 @@
 #pragma once
 
 #include <deque>
+
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
 #include "src/base/shared_text.h"

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <vector>
+
 #include "src/engine/support/environment.h"
 
 namespace holdfast::engine {

@@ -11,6 +11,7 @@
 #include <type_traits>
 #include <utility>
 #include <vector>
+
 #include "src/base/large_map.h"
 #include "src/engine/support/environment.h"
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/support/lease_ends.h"
 
 #include <algorithm>
 #include <bit>
+
 #include "src/base/limits.h"
 
 namespace holdfast::engine {

@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <vector>
+
 #include "src/base/clock.h"
 #include "src/engine/api/events.h"
 

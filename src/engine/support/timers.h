@@ -13,6 +13,7 @@
 #include <deque>
 #include <optional>
 #include <utility>
+
 #include "absl/container/btree_set.h"
 #include "absl/container/flat_hash_map.h"
 #include "src/base/clock.h"

@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+
 #include "src/base/clock.h"
 
 namespace holdfast::engine {

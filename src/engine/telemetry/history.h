@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <vector>
+
 #include "src/engine/api/history_event.h"
 
 namespace holdfast::engine {

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <string>
 #include <vector>
+
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "src/base/clock.h"

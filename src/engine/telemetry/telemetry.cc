@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/telemetry/telemetry.h"
 
 #include "src/base/names.h"

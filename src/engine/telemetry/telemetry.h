@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <deque>
+
 #include "absl/container/flat_hash_map.h"
 #include "src/base/clock.h"
 #include "src/base/shared_text.h"

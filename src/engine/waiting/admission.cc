@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/waiting/admission.h"
 
 #include <algorithm>
 #include <utility>
+
 #include "absl/strings/str_cat.h"
 #include "src/base/count_text.h"
 #include "src/base/limits.h"

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/waiting/deadlocks.h"
 
 #include <algorithm>
 #include <utility>
+
 #include "src/base/limits.h"
 #include "src/base/lock_modes.h"
 #include "src/engine/records/key_holders.h"

@@ -10,8 +10,8 @@
 // client cannot stall the others. The remaining searches move to the next span.
 #pragma once
 
-#include <string>
 #include <vector>
+
 #include "absl/container/btree_map.h"
 #include "src/base/store_types.h"
 #include "src/engine/core/context.h"

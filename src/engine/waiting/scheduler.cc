@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/waiting/scheduler.h"
 
 #include <algorithm>
 #include <iterator>
 #include <utility>
+
+#include "src/base/check.h"
 #include "src/base/limits.h"
 #include "src/base/lock_modes.h"
 #include "src/engine/api/errors.h"
@@ -15,27 +16,27 @@ namespace holdfast::engine {
 namespace {
 
 // `op` is new, so its operation is an Acquire.
-void FillOperation(const AcquireAttempt& request, const Environment& env, AcquireOp& op) {
-  if (request.kind == AttemptKind::kReplay) {
+void FillOperation(const AcquireAttempt& attempt, const Environment& env, AcquireOp& op) {
+  if (attempt.kind == AttemptKind::kReplay) {
     op.operation = operation::Replay{};
     return;
   }
-  const Waiter& waiter = *request.waiter;
+  const Waiter& waiter = NotNull(attempt.waiter);
   const Key& key = *waiter.key;
   const bool vouched =
       env.now < env.grace_until && HoldsSinceDataLoss(key, waiter.command.owner, env);
-  if (vouched || request.kind == AttemptKind::kProbe) {
+  if (vouched || attempt.kind == AttemptKind::kProbe) {
     op.operation.emplace<operation::Probe>().vouched = vouched;
   }
-  operation::Attempt& sent = *op.attempt();
-  sent.queue = request.queue;
-  sent.place = request.place;
+  operation::Attempt& fields = *op.attempt();
+  fields.queue = attempt.queue;
+  fields.place = attempt.place;
   if (waiter.command.waited_before > absl::ZeroDuration()) {
-    sent.waited = env.now - waiter.command.came();
+    fields.waited = env.now - waiter.command.came();
   }
-  sent.others_wait = key.waiters().size() > 1;
-  sent.refuse_reentry = waiter.command.reentry == Reentry::kRefuse;
-  sent.silent = waiter.of_set;
+  fields.others_wait = key.waiters().size() > 1;
+  fields.refuse_reentry = waiter.command.reentry == Reentry::kRefuse;
+  fields.silent = waiter.of_set;
 }
 
 // How many requests of a key are skipped in a row. The rest wait until other clients have been
@@ -63,7 +64,7 @@ bool IsRepeated(const KeyRequest& request, const StoreFailure& failure) {
 
 // These two fill the request in place, because this is a hot path.
 void FillAcquire(const KeyRequest& request, uint64_t epoch, const Environment& env, AcquireOp& op) {
-  const Waiter& waiter = *request.attempt()->waiter;
+  const Waiter& waiter = NotNull(request.attempt()->waiter);
   op.hold = request.ref;
   op.hold.epoch = epoch;
   FillOperation(*request.attempt(), env, op);
@@ -186,12 +187,12 @@ bool Scheduler::SkipFirst(Key& key) {
     }
     return true;
   }
-  return SkipProbe(key, first) || SkipOverBound(key, first);
+  return SkipProbe(key, first) || SkipOverLimit(key, first);
 }
 
 bool Scheduler::SkipProbe(Key& key, const KeyRequest& probe) {
   if (!probe.is_attempt(AttemptKind::kProbe) || probe.maybe_applied) return false;
-  Waiter& waiter = *probe.attempt()->waiter;
+  Waiter& waiter = NotNull(probe.attempt()->waiter);
   if (!waiter.owner_is_new || key.first_waiter() == &waiter) return false;
   if (waiter.fifo_number > 0 && !waiter.in_shared_queue) return false;
   if (waiter.waits()) {
@@ -203,7 +204,7 @@ bool Scheduler::SkipProbe(Key& key, const KeyRequest& probe) {
   return true;
 }
 
-bool Scheduler::SkipOverBound(Key& key, const KeyRequest& request) {
+bool Scheduler::SkipOverLimit(Key& key, const KeyRequest& request) {
   Waiter* const waiter = request.attempt() == nullptr ? nullptr : request.attempt()->waiter;
   if (waiter == nullptr) return false;
   const absl::Status room = admission_.RoomToAcquire(*waiter);
@@ -259,7 +260,7 @@ void Scheduler::Send(Key& key, RequestIt at) {
 }
 
 void Scheduler::SendAttempt(Key& key, RequestIt at) {
-  Waiter& waiter = *at->attempt()->waiter;
+  Waiter& waiter = NotNull(at->attempt()->waiter);
   admission_.BeginTry(waiter);
   AttemptKind kind = at->attempt()->kind;
   // The waiters in front have joined the holders, so this one is first now.
@@ -327,7 +328,7 @@ void Scheduler::OnFailure(Key& key, RequestIt at, const StoreFailure& failure) {
   FailTriesThatDoNotWait(key, StatusOf(failure));
 }
 
-void Scheduler::FailTriesThatDoNotWait(const Key& key, const absl::Status& status) {
+void Scheduler::FailTriesThatDoNotWait(Key& key, const absl::Status& status) {
   std::vector<LocalId> failed;
   for (const RequestList* requests : {&key.requests().list, &key.requests().low_priority}) {
     for (const KeyRequest& request : *requests) {

@@ -12,6 +12,7 @@
 #pragma once
 
 #include <cstdint>
+
 #include "src/base/store_types.h"
 #include "src/engine/core/context.h"
 #include "src/engine/holding/holds.h"
@@ -59,7 +60,7 @@ class Scheduler {
   bool IsSubscribed(const Key& key) const;
 
   // Fails the key's try-acquires, except for one whose attempt is in flight.
-  void FailTriesThatDoNotWait(const Key& key, const absl::Status& status);
+  void FailTriesThatDoNotWait(Key& key, const absl::Status& status);
 
  private:
   void TryNext(Key& key);
@@ -70,7 +71,7 @@ class Scheduler {
   bool SkipFirst(Key& key);
   bool SkipProbe(Key& key, const KeyRequest& probe);
   // Refuses the waiter, or postpones its try until its tenant's other tries have ended.
-  bool SkipOverBound(Key& key, const KeyRequest& request);
+  bool SkipOverLimit(Key& key, const KeyRequest& request);
   // Whether the first waiter's attempt should go with this request.
   bool CanHandOff(const Key& key, const KeyRequest& request) const;
   void Send(Key& key, RequestIt at);

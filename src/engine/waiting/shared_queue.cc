@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/waiting/shared_queue.h"
 
 #include <utility>
+
 #include "src/base/limits.h"
 #include "src/base/lock_modes.h"
 #include "src/engine/holding/holds.h"
@@ -33,7 +33,7 @@ QueueAction QueueActionOf(const Waiter& waiter, BootTime now) {
 
 }  // namespace
 
-void SharedQueue::Join(const Waiter& waiter) {
+void SharedQueue::Join(Waiter& waiter) {
   if (waiter.fifo_number == 0) ++waiter.key->mutable_shared_queue().barging;
 }
 

@@ -8,7 +8,6 @@
 // of this daemon's own waiters is in wait_queue.h.
 #pragma once
 
-#include <string>
 #include "src/base/store_types.h"
 #include "src/engine/core/context.h"
 
@@ -20,7 +19,7 @@ class SharedQueue {
 
   // The waiter enters or leaves the key's local wait queue. Leave also removes its entry from the
   // store, unless other waiters share that.
-  void Join(const Waiter& waiter);
+  void Join(Waiter& waiter);
   void Leave(Waiter& waiter);
 
   // The waiter's next attempt, with what it does in the shared queue.

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/waiting/wait_cycle.h"
 
-#include <utility>
 #include "absl/container/flat_hash_set.h"
 
 namespace holdfast::engine {

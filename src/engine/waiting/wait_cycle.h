@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <optional>
 #include <vector>
+
 #include "absl/functional/function_ref.h"
 #include "src/engine/support/environment.h"
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-
 #include "src/engine/waiting/wait_queue.h"
 
 #include <algorithm>
 #include <iterator>
+
 #include "src/base/check.h"
 #include "src/base/status.h"
 #include "src/engine/api/errors.h"

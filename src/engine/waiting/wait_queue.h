@@ -9,9 +9,8 @@
 #pragma once
 
 #include <memory>
-#include <string>
 #include <utility>
-#include "absl/container/btree_set.h"
+
 #include "src/base/large_map.h"
 #include "src/engine/core/context.h"
 #include "src/engine/support/connection_shares.h"

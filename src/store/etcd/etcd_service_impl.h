@@ -76,7 +76,7 @@ class EtcdService final : public versioned::RecordService, private Reconnector::
     std::unique_ptr<Watches> watches;
   };
   struct Watched {
-    int64_t number = 0;  // of Watches
+    int64_t number = 0;  // its id in `Watches`
     std::shared_ptr<versioned::OnReply> pending;
   };
   using OnStatus = std::function<void(const grpc::Status&)>;
@@ -141,7 +141,7 @@ class EtcdService final : public versioned::RecordService, private Reconnector::
   absl::flat_hash_map<KeyName, Watched> watched_;
   int64_t event_watch_ = 0;                          // 0: not listening for watch events
   std::vector<versioned::OnReply> pending_listens_;  // until that watch has begun
-  versioned::Audience listening_;                    // by etcd key
+  versioned::Audience listening_;                    // each daemon's watches, by its key
   std::string own_watches_;
 };
 

@@ -12,8 +12,8 @@
 
 namespace holdfast::versioned {
 
-// "NAMESPACE:PREFIX" for each watch, between newlines. Long ones are cut, and then cover more keys.
-// The empty text, which daemons up to 0.2.0 store, covers all keys.
+// "NAMESPACE:PREFIX" for each watch, separated by newlines. A long one is truncated, and then
+// covers more keys. The empty text, which daemons up to 0.2.0 store, covers all keys.
 std::string EncodeWatches(const std::vector<WatchOp>& watches);
 
 class Audience {

@@ -48,11 +48,12 @@ void AddReclaim(const operation::Reclaim& reclaim, Options& options) {
 // What the request has beyond the values of the fast path.
 Options OptionsOf(const AcquireOp& op) {
   Options options;
+  const auto& [mode, limit, min_hold, note] = op.terms();  // PackAcquire sends the last two
   // The fast path lets the key expire with the lease, so a request with other times names its mode.
-  if (op.mode != Mode::kExclusive || op.min_hold > op.lease || op.lease > op.max_hold) {
-    options.emplace_back("mode", static_cast<int64_t>(op.mode));
+  if (mode != Mode::kExclusive || min_hold > op.lease || op.lease > op.max_hold) {
+    options.emplace_back("mode", static_cast<int64_t>(mode));
   }
-  if (RulesOf(op.mode).limited) options.emplace_back("limit", int64_t{op.limit});
+  if (RulesOf(mode).limited) options.emplace_back("limit", int64_t{limit});
   if (op.release_delay > absl::ZeroDuration()) {
     options.emplace_back("delay", Millis(op.release_delay));
   }
