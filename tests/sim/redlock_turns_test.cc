@@ -22,6 +22,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
+#include "src/base/status.h"
 #include "src/engine/engine.h"
 #include "src/store/redlock/redlock.h"
 #include "tests/sim/table_server.h"
@@ -250,7 +251,10 @@ class TurnsScenario {
       return OnGrant(worker, *grant);
     }
     if (const auto* status = std::get_if<absl::Status>(&reply->result)) {
-      Fail(worker.daemon->name, worker.channel, " gets ", status->ToString());
+      // No daemon reclaims a sessionless lock, so one that had a bare quorum is lost with a server.
+      const bool was_lost = worker.session.empty() && world.now() < data_loss_matters_until_ &&
+                            ReasonOf(*status) == Reason::kLeaseExpired;
+      if (!was_lost) Fail(worker.daemon->name, worker.channel, " gets ", status->ToString());
     }
     Acquire(worker, world.Millis(0, 2));
   }
@@ -287,6 +291,7 @@ class TurnsScenario {
     const auto server = static_cast<size_t>(world.Between(0, std::ssize(servers_) - 1));
     if (world.Chance(0.3)) {
       all_servers_work_at_ = world.now() + ToNanos(kLease) + kSecond;
+      data_loss_matters_until_ = world.now() + 200 * kMillisecond;
       return servers_[server].LoseData();
     }
     const bool silent = world.Chance(0.7);
@@ -333,6 +338,7 @@ class TurnsScenario {
   std::deque<Tracer> tracers_;
   std::deque<RedlockDaemon> daemons_;
   std::deque<Worker> workers_;
+  Nanos data_loss_matters_until_ = 0;  // one hold's work and release
   int64_t owners_ = 0;
   int64_t last_token_ = 0;
   Nanos free_since_ = 0;
