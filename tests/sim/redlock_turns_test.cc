@@ -22,7 +22,6 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
-#include "src/base/status.h"
 #include "src/engine/engine.h"
 #include "src/store/redlock/redlock.h"
 #include "tests/sim/table_server.h"
@@ -253,7 +252,7 @@ class TurnsScenario {
     if (const auto* status = std::get_if<absl::Status>(&reply->result)) {
       // No daemon reclaims a sessionless lock, so one that had a bare quorum is lost with a server.
       const bool was_lost = worker.session.empty() && world.now() < data_loss_matters_until_ &&
-                            ReasonOf(*status) == Reason::kLeaseExpired;
+                            absl::IsFailedPrecondition(*status);
       if (!was_lost) Fail(worker.daemon->name, worker.channel, " gets ", status->ToString());
     }
     Acquire(worker, world.Millis(0, 2));
