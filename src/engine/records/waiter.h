@@ -38,8 +38,8 @@ struct Waiter {
   bool of_resumed_session = false;  // the store may know the owner's hold under an earlier epoch
   // A retry of a sessionless command that has run before, so it only reads the grant again.
   bool replay_only = false;
-  SharedText replayed_hold;      // the hold id of that grant, if the command log still has it
   bool known_forgotten = false;  // the command log has dropped the response
+  SharedText replayed_hold;      // otherwise the hold id of that grant
 
   Callers callers;
   SharedText log_key;  // empty: the command has no `command_id`
@@ -49,8 +49,8 @@ struct Waiter {
   BootTime timer_at = BootTime::Infinite();
 
   Key* key = nullptr;
-  bool queued = false;  // it is in the key's wait queue, which a replay is not
-  std::list<Waiter*>::iterator queue_position;
+  std::list<Waiter*>::iterator queue_position;  // if it is `queued`
+  bool queued = false;     // it is in the key's wait queue, which a replay is not
   bool saw_grace = false;  // its last attempt met a grace period
 
   // ---- Written by key_requests.cc
