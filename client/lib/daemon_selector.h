@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Chooses the daemon that a session goes to next, and when (docs/library-contract.md, "Choosing a
-// daemon").
+// Chooses the daemon that a session goes to next, and when (docs/internals/library-contract.md,
+// "Choosing a daemon").
 //
 // A session has at most one current stream, which carries the session or its resume. A current
 // stream is never dropped on suspicion. While it has a Problem, probes ask the other candidates in

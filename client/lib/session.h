@@ -21,7 +21,7 @@
 // under it, then LostAck. Destroying the session releases what it still holds.
 //
 // With `reconnect`, a session resumes after a broken stream or a drain, at any
-// daemon on the store (docs/protocol.md, "When a stream ends"). Meanwhile its holds
+// daemon on the store (docs/internals/protocol.md, "When a stream ends"). Meanwhile its holds
 // stay valid up to their limits, and commands wait. The user gets kAway and kBack,
 // and kLost for each hold that was not kept. If the session cannot resume, the end
 // of its stream loses all holds at once, because the daemon may have freed them.

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The client's side of the session protocol (docs/protocol.md), as a state machine. Commands,
-// messages, the ends of streams and the time go in. Effects for the network (stream_effects.h) and
-// events for the application come out. SessionDriver runs it on gRPC, and the simulator on
-// simulated links.
+// The client's side of the session protocol (docs/internals/protocol.md), as a state machine.
+// Commands, messages, the ends of streams and the time go in. Effects for the network
+// (stream_effects.h) and events for the application come out. SessionDriver runs it on gRPC, and
+// the simulator on simulated links.
 //
 //   SessionMachine machine(options, random);
 //   machine.OnConnected(kFirstStream, process, now);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Renews and releases a sessionless hold at whichever daemon can serve (docs/library-contract.md,
-// rule 15).
+// Renews and releases a sessionless hold at whichever daemon can serve
+// (docs/internals/library-contract.md, rule 15).
 #pragma once
 
 #include <atomic>

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The rules for life inside an application, in the order of docs/library-contract.md."""
+"""The rules for life inside an application, in the order of docs/internals/library-contract.md."""
 
 import concurrent.futures
 import contextlib

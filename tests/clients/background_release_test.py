@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Rule 12 of docs/library-contract.md."""
+"""Rule 12 of docs/internals/library-contract.md."""
 
 import contextlib
 import signal

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Rule 4 of docs/library-contract.md: a session outlives its connection, and a dead client's keys are still freed."""
+"""Rule 4 of docs/internals/library-contract.md: a session outlives its connection, and a dead client's keys are still freed."""
 
 import concurrent.futures
 import contextlib

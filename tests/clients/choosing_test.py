@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The section "Choosing a daemon" of docs/library-contract.md. The simulator and unit tests cover its timing."""
+"""The section "Choosing a daemon" of docs/internals/library-contract.md. The simulator and unit tests cover its timing."""
 
 import contextlib
 

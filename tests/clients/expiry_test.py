@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The end of a lock's validity frees no key at once, and the end of its work is no failure (docs/library-contract.md)."""
+"""The end of a lock's validity frees no key at once, and the end of its work is no failure (docs/internals/library-contract.md)."""
 
 import contextlib
 import signal

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Rules 12 and 15 of docs/library-contract.md, with a daemon that keeps its connections but does not respond."""
+"""Rules 12 and 15 of docs/internals/library-contract.md, with a daemon that keeps its connections but does not respond."""
 
 import contextlib
 

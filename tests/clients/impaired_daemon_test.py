@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Calls without a session leave a daemon that has lost its store ("Choosing a daemon" in docs/library-contract.md)."""
+"""Calls without a session leave a daemon that has lost its store ("Choosing a daemon" in docs/internals/library-contract.md)."""
 
 import contextlib
 

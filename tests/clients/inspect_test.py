@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Rule 14 of docs/library-contract.md."""
+"""Rule 14 of docs/internals/library-contract.md."""
 
 import pytest
 from holdfast.v1 import requests_pb2

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Rule 13 of docs/library-contract.md."""
+"""Rule 13 of docs/internals/library-contract.md."""
 
 import signal
 

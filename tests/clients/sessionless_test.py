@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Rule 15 of docs/library-contract.md, and the format of a serialized handle."""
+"""Rule 15 of docs/internals/library-contract.md, and the format of a serialized handle."""
 
 import base64
 import concurrent.futures

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The tables of "Choosing a daemon" in docs/library-contract.md, against scripted daemons."""
+"""The tables of "Choosing a daemon" in docs/internals/library-contract.md, against scripted daemons."""
 
 import pytest
 

@@ -6,7 +6,7 @@ import itertools
 import pathlib
 
 HERE = pathlib.Path(__file__).resolve().parent
-PAGES = [HERE.parents[1] / "docs" / name for name in ("libraries.md", "library-contract.md")]
+PAGES = [HERE.parents[1] / "docs" / name for name in ("libraries.md", "internals/library-contract.md")]
 
 
 def first_cells(page):

@@ -111,7 +111,7 @@ def test_a_readme_names_every_subfolder(folder):
 
 
 def test_the_path_of_one_acquire_names_real_functions():
-    rows = re.findall(r"^\| `([\w/.]+)` \| (`[^|]+`) \|", text_of("docs/architecture.md"), re.MULTILINE)
+    rows = re.findall(r"^\| `([\w/.]+)` \| (`[^|]+`) \|", text_of("docs/internals/architecture.md"), re.MULTILINE)
     assert len(rows) > 10
     named = [(file, function) for file, functions in rows for function in re.findall(r"\w+", functions)]
     assert [(file, name) for file, name in named if not re.search(rf"^\w.*\b{name}\(", text_of(file), re.MULTILINE)] == []
@@ -154,7 +154,7 @@ def test_store_urls_are_valid(folder):
 
 def test_the_protoc_example_generates_stubs(tmp_path):
     (tmp_path / "proto").symlink_to(ROOT / "proto")
-    shell(blocks("docs/protocol.md", "sh")[0], tmp_path)
+    shell(blocks("docs/internals/protocol.md", "sh")[0], tmp_path)
     assert (tmp_path / "stubs/holdfast/v1/lock_pb2_grpc.py").exists()
 
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What a promoted replica may not know, and how soon it grants (docs/store-internals.md, "Failover"): the faults that each rule is for, on
+"""What a promoted replica may not know, and how soon it grants (docs/internals/store-internals.md, "Failover"): the faults that each rule is for, on
 real servers. One sentinel says where the primary is, and the test tells it."""
 
 import pytest

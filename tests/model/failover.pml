@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The failover protocol of docs/store-internals.md, for spin: two daemons, one key, a primary and its replicas.
+// The failover protocol of docs/internals/store-internals.md, for spin: two daemons, one key, a primary and its replicas.
 // README.md says what is left out and why, and how to read a trace.
 
 #ifndef FAULTS

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Chooses the daemon that a session goes to next, and when (docs/library-contract.md, "Choosing a daemon").
+// Chooses the daemon that a session goes to next, and when (docs/internals/library-contract.md, "Choosing a daemon").
 // It is pure: time and randomness are passed in. Times are milliseconds on a clock that stops while the client is stalled.
 
 /** The oldest of these has had several seconds, which is enough for a slow handshake. */

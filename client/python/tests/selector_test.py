@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The rules of "Choosing a daemon" in docs/library-contract.md, on a simulated clock."""
+"""The rules of "Choosing a daemon" in docs/internals/library-contract.md, on a simulated clock."""
 
 import itertools
 import math

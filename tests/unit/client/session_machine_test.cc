@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The rules of "Choosing a daemon" in docs/library-contract.md, against scripted daemons.
+// The rules of "Choosing a daemon" in docs/internals/library-contract.md, against scripted daemons.
 #include "client/lib/session_machine.h"
 
 #include <gtest/gtest.h>

@@ -7,7 +7,7 @@ using Holdfast.Wire;
 
 namespace Holdfast.Locking;
 
-/// <summary>Rule 15 of docs/library-contract.md. <c>warnAt</c> is when the default max hold is near.</summary>
+/// <summary>Rule 15 of docs/internals/library-contract.md. <c>warnAt</c> is when the default max hold is near.</summary>
 internal sealed class SessionlessLock(SessionPool pool, UnaryCalls unary, Grant grant, TimeSpan until, TimeSpan warnAt) : ISessionlessLock
 {
     private static readonly TimeSpan MinRenewTimeout = TimeSpan.FromMilliseconds(250), BlindRenewTimeout = TimeSpan.FromSeconds(1);

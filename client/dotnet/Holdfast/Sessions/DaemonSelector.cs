@@ -32,7 +32,7 @@ internal interface IStreams
 }
 
 /// <summary>
-/// Decides where a session goes next, and when: "Choosing a daemon" in docs/library-contract.md. While the current stream
+/// Decides where a session goes next, and when: "Choosing a daemon" in docs/internals/library-contract.md. While the current stream
 /// has a problem, probes ask the candidates in turn, and the first good enough response replaces it. It reads no clock,
 /// and <c>random</c> returns a number from 0 to 1.
 /// </summary>

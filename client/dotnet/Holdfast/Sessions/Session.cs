@@ -27,7 +27,7 @@ internal interface ISessionTransport : IStreams
 }
 
 /// <summary>
-/// The state machine of docs/protocol.md. It does no I/O, and every member requires the client's mutex. This part has
+/// The state machine of docs/internals/protocol.md. It does no I/O, and every member requires the client's mutex. This part has
 /// the timers and the end of the session; Session.Streams.cs has its streams, and Session.Locks.cs the life of a lock.
 /// </summary>
 internal sealed partial class Session

@@ -5,7 +5,7 @@ using static Holdfast.Runtime.Clock;
 
 namespace Holdfast.Sessions;
 
-/// <summary>Until when the client may rely on a hold; see docs/protocol.md. What has expired is never extended.</summary>
+/// <summary>Until when the client may rely on a hold; see docs/internals/protocol.md. What has expired is never extended.</summary>
 internal sealed class HoldValidity
 {
     private readonly TimeSpan _received;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package selector chooses the daemon that a session goes to next, and when. The rules are those of
-// "Choosing a daemon" in docs/library-contract.md.
+// "Choosing a daemon" in docs/internals/library-contract.md.
 //
 // A session has at most one current stream, which carries the session or its resume. While that stream
 // has a [Problem], probes ask the candidates in turn, and the first good enough response makes its

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Chooses the daemon that a session goes to next, and when (docs/library-contract.md, "Choosing a daemon").
+"""Chooses the daemon that a session goes to next, and when (docs/internals/library-contract.md, "Choosing a daemon").
 
 A stream is never dropped on suspicion. While it has a problem, probes ask the candidates in turn, and the first good
 enough response names its successor. Probes change nothing at a daemon, so several can be open at once.

@@ -1,7 +1,7 @@
 -- SPDX-License-Identifier: Apache-2.0
 --
--- How daemons join and leave, and when a grace period begins and ends. docs/store-internals.md has
--- the reasons for these rules.
+-- How daemons join and leave, and when a grace period begins and ends.
+-- docs/internals/store-internals.md has the reasons for these rules.
 
 -- Where the data is. A server that does not say counts as another one after each restart.
 CREATE OR REPLACE FUNCTION holdfast.identify(OUT storage text, OUT timeline bigint) LANGUAGE plpgsql AS $$

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The failover protocol of a cluster (docs/store-internals.md, "Cluster"). Each hash slot has its
-// own grace period, which open_slot.lua decides from what this machine knows: PastOf(). For that it
+// The failover protocol of a cluster (docs/internals/store-internals.md, "Cluster"). Each hash slot
+// has its own grace period, which open_slot.lua decides from what this machine knows: PastOf(). For
+// that it
 //
 //  * tracks which slots have moved, and when any node may last have lost data. It sees that in the
 //    slot maps and each node's SlotActivity, and takes earlier events from the layout record;

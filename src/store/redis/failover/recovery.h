@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // This daemon's part in the failover protocol of one primary and its replicas
-// (docs/store-internals.md, "Failover"). It keeps a key from getting two holders when the server
-// loses writes:
+// (docs/internals/store-internals.md, "Failover"). It keeps a key from getting two holders when the
+// server loses writes:
 //
 //  * It compares the data's marker with the last one, and has the daemon's locks reclaimed if they
 //    differ. The scripts decide the grace period from the facts that it supplies.

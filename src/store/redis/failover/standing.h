@@ -2,9 +2,9 @@
 //
 // Decides whether this daemon instance may grant and renew locks. A promoted replica ends its grace
 // period early once every daemon in its registry has reclaimed. So a daemon grants nothing until
-// each replica whose data may count as recent has its entry (docs/store-internals.md, "Failover";
-// tests/model checks the rule). If a replica stays away, another daemon that it knows can reset the
-// replica list instead.
+// each replica whose data may count as recent has its entry (docs/internals/store-internals.md,
+// "Failover"; tests/model checks the rule). If a replica stays away, another daemon that it knows
+// can reset the replica list instead.
 //
 // It is part of Recovery's state, and does no I/O.
 #pragma once

@@ -11,7 +11,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.DoubleSupplier;
 
 /**
- * Decides where an opened session goes next, and when; see "Choosing a daemon" in docs/library-contract.md.
+ * Decides where an opened session goes next, and when; see "Choosing a daemon" in docs/internals/library-contract.md.
  *
  * <p>At most one stream is current, and carries the session or its resume. While it has a problem, probes ask the
  * candidates in turn, and the first good enough response makes its probe the current stream.
