@@ -67,6 +67,18 @@ test-threads: ## the event loop, the engine and the stores with ThreadSanitizer
 	@scripts/build tsan
 	@ctest --preset tsan -j $$(($(JOBS) / 2))
 
+.PHONY: test-clang test-windows check-macos
+test-clang: ## the tests of `make check`, built with clang
+	@scripts/install-deps build test clang
+	@scripts/build clang
+	@ctest --preset clang -j $(JOBS)
+
+test-windows: build ## the Go, Python, Node and C# libraries under Wine, or only LANGS="go node"
+	@tests/platforms/windows $(LANGS)
+
+check-macos: ## compile the C++ library for macOS
+	@tests/platforms/macos
+
 sim: ## the simulator, over SEEDS random schedules
 	@scripts/build dev sim
 	@HOLDFAST_SIM_SEEDS='$(SEEDS)' build/bin/tests/sim
@@ -189,4 +201,4 @@ check-deploy: ## check deploy/, and install the manifests and the chart on a rea
 	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B -m pytest -v -p no:cacheprovider tests/deploy
 
 clean: ## remove what was built (not .deps)
-	@rm -rf build build-debug build-release build-dist build-asan build-tsan build-fuzz
+	@rm -rf build build-debug build-release build-dist build-asan build-tsan build-fuzz build-clang build-macos
