@@ -4,8 +4,9 @@
 // closed stream, an expired TTL or an exited process. The table in ending.h says what follows from
 // each. It also cancels the commands of a unary call that ends.
 //
-// A client is often killed just after its daemon is told to stop. So a drain lingers: it keeps the
-// session of a direct client that has left for a moment, to release the holds if the process ends.
+// A drain is the daemon's graceful shutdown, and a client is often killed just after it begins. So
+// a drain lingers: when a client on a direct connection leaves, its session is kept for a moment,
+// to release the holds if the process ends.
 #pragma once
 
 #include <optional>
@@ -39,7 +40,8 @@ class SessionLifecycle {
 
   // Ends the session if ending.h says so, and otherwise arms its timer again.
   void OnTimer(LocalId session);
-  // Reviews the sessions on the agenda, which may have had no other reason to stay.
+  // Reviews the sessions that the agenda lists because a hold of theirs has ended. They may have
+  // had no other reason to stay.
   void AfterHoldsEnded();
 
   // Announces the drain to the session's client.
@@ -53,8 +55,10 @@ class SessionLifecycle {
   bool FailOneOf(const Session& session);
 
  private:
-  // A store can be silent for seconds before that is noticed. If its response does not come, the
-  // client gets no confirmation, and repeats its `close` at another daemon.
+  // Confirms a client's `close` by ending its stream. If there are holds to release, it first
+  // checks that the store responds, because a store can be silent for seconds before that is
+  // noticed. Without a response the client gets no confirmation, and repeats its `close` at another
+  // daemon.
   void ConfirmClose(uint64_t channel, const Session* session);
   // Starts the linger, or shortens it so that this session still has time to reach the next daemon.
   void LimitLinger(const Session& session);

@@ -47,13 +47,15 @@ class Sessions {
   absl::Status OfStream(ReplyTo reply_to, SharedText* session_id, Session** session) const;
   absl::Status ForCommand(const SharedText& session_id, Session** session) const;
 
-  // Whether the waiter or set `begun` must no longer be granted, because its session is ending or
-  // closing, or because the daemon drains. WhyOver is the error for its callers.
+  // Whether the waiter or multi-key request with the id `begun` must no longer be granted, because
+  // its session is ending or closing, or because the daemon drains. WhyOver is the error for its
+  // callers.
   bool IsOver(LocalId session, LocalId begun) const;
   absl::Status WhyOver(LocalId session) const;
 
-  // A resume raises the session's epoch while its requests are queued. The last epoch is also kept
-  // for a while after the session has ended, because an undo must reach what was granted under it.
+  // The epoch (src/base/epoch.h) under which a queued request goes to the store. A resume may have
+  // raised it since the request was queued. The last epoch is also kept for a while after the
+  // session has ended, because an undo must reach what was granted under it.
   uint64_t EpochToSend(const KeyRequest& request) const;
 
   // ---- Transitions
@@ -65,21 +67,23 @@ class Sessions {
   void NoteChannelGone(Session& session);
   // Its client has left a draining daemon.
   void NoteDetached(Session& session);
-  // Raises Session::leases_relied_until and Session::relied_until.
+  // Records until when a silent client may rely on its holds: `on_leases` by their leases alone,
+  // and `until` with the allowance for a stall. It never lowers either time.
   void NoteReliedOn(Session& session, BootTime on_leases, BootTime until);
-  // Lowers Session::relied_until to Session::leases_relied_until.
+  // Withdraws that allowance, so that the client counts as relying on the leases alone.
   void EndStallAllowance(Session& session);
   // Moves the session to the stream of a resume. Nothing more is sent to the earlier stream.
   void Attach(Session& session, const OpenSession& command);
-  // The resume has its response.
+  // The resume is complete, and the session is connected again.
   void NoteOpened(Session& session);
   // The client uses the current stream, so the epoch offered on it replaces the tentative one.
   void Confirm(Session& session);
-  // A re-entry has arrived before the confirmation. False: one has also arrived on another stream
-  // with the same secret.
+  // A re-entry has arrived before the client confirmed its resume. Returns false if one has also
+  // arrived on another stream with the same secret; the caller must then refuse it.
   bool NoteEarlyReentry(Session& session);
+  // An operator or the access policy has closed the session. ForCommand refuses it from now on.
   void BeginClosing(Session& session);
-  // The outcome of the cause must not be kWait.
+  // The cause must be one that ends the session: OutcomeOf (ending.h) must not return kWait.
   void BeginEnding(Session& session, EndCause cause);
   // The session no longer counts against its tenant's quota.
   void Discharge(Session& session);

@@ -2,7 +2,10 @@
 //
 // Collects a daemon's requests into batches (sql/exchange.sql) and delivers their results, so that
 // many requests share one round trip. At most one batch of writes and one of reads are in flight.
-// Their results must be delivered in the order in which they ran. Pure: no connection, no clock.
+// Their results must be delivered in the order in which they ran.
+//
+// It has no connection and no clock. The caller runs the statement from TakeBatch(), and passes the
+// resulting row to Deliver(), which calls each request's callback.
 #pragma once
 
 #include <list>
@@ -31,13 +34,14 @@ class Exchange {
   // As in RecordService.
   void Commit(versioned::Change change, versioned::OnReply on_reply);
   void SetWatches(const std::vector<WatchOp>& watches) { watches_ = watches; }
-  // The names of those watches in holdfast.watches.
+  // The row names under which those watches are registered in the table holdfast.watches.
   std::vector<std::string> WatchRows() const;
   void Publish(std::string events, versioned::OnReply on_reply);
   void Read(const KeyName& name, versioned::OnReply on_reply);
   void Watch(const KeyName& name, versioned::OnReply on_reply);
   void Unwatch(const KeyName& name);
-  // Asks for a batch of reads even if it is empty, to fetch the inbox.
+  // Asks for a batch of reads even if it is empty, to fetch this daemon's inbox: the watch events
+  // and the names of changed records that writers have left for it.
   void Poll() { poll_ = true; }
   // Asks for a batch of writes even if it is empty, to stay registered.
   void Touch() { touch_ = true; }
@@ -53,8 +57,10 @@ class Exchange {
   Statement TakeBatch(Batch kind, int64_t unix_ms);
   // `listening`: whether the listener wants watch events.
   void Deliver(Batch kind, const Rows& row, bool listening);
-  // The store would miss changes after a refused watch, so such a batch needs a new connection.
+  // Whether Refuse() may end this batch. Not if it begins a watch: the store would miss changes,
+  // so it needs a new connection instead.
   bool can_refuse(Batch kind) const;
+  // The server has rejected the batch: fails only its requests.
   void Refuse(Batch kind, const StoreFailure& failure);
   // The connection is gone: fails all requests and forgets the watches.
   void Reset(const StoreFailure& failure);
@@ -64,7 +70,8 @@ class Exchange {
     std::string name;
     versioned::Change change;
     versioned::OnReply on_reply;
-    bool knew_audience = false;  // so it carries its watch events, if there are any
+    // `audience_` was true when it was queued, so it carries its watch events, if there are any.
+    bool knew_audience = false;
   };
   struct Publication {
     std::string events;
@@ -100,7 +107,7 @@ class Exchange {
   Requests batch_;
   absl::flat_hash_set<std::string> watched_;
   std::vector<WatchOp> watches_;  // empty: all keys
-  std::optional<bool> audience_;  // as the listener knows it
+  std::optional<bool> audience_;  // whether any daemon wants watch events, as last reported
   bool poll_ = false;
   bool touch_ = false;
   bool wrote_last_ = false;

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Keeps one registered connection to the primary, and replaces it when it fails or stalls.
+// Keeps one connection to PostgreSQL's primary, and replaces it when it fails or stalls
+// (reconnector.h). Each new connection first enters this daemon in the registry, the table of
+// daemons that may hold locks, and checks whether the server has lost data (registration.h).
 //
 // Threading: all on the thread of the loop.
 #pragma once
@@ -21,13 +23,16 @@ class PrimaryLink final : private Reconnector::Link {
   class Listener {
    public:
     virtual ~Listener() = default;
-    // `data_lost`: the server may lack a lock that is still valid. `must_wait`: as in Session.
+    // `data_lost`: the server may lack a lock that is still valid. `must_wait`: other daemons have
+    // yet to see that this one has joined.
     virtual void OnConnected(bool data_lost, bool must_wait) = 0;
     // Also after each failed attempt.
     virtual void OnDisconnected(const std::string& why) = 0;
-    // In the order of the statements. An error may also come while none is running.
+    // The results of Send(), in the order of its statements. An error may also come while no
+    // statement is running.
     virtual void OnResults(const std::vector<absl::StatusOr<Rows>>& results,
                            absl::Duration took) = 0;
+    // The server has sent a NOTIFY.
     virtual void OnNotification() = 0;
   };
 
@@ -43,14 +48,15 @@ class PrimaryLink final : private Reconnector::Link {
   void Send(const std::vector<Statement>& statements);
   // During OnResults: whether a notification came with them.
   bool TakeNotification() { return connection_->connection().TakeNotification(); }
-  // A batch has succeeded, and may have granted or renewed a lock.
+  // Call it when a batch has succeeded. That resets the backoff, and records that this daemon may
+  // have granted or renewed a lock.
   void Healthy();
   // Drops the connection and schedules the next attempt.
   void Disconnect(absl::string_view why);
 
   Registration& registration() { return registration_; }
   const Registration& registration() const { return registration_; }
-  // For messages.
+  // The server's name, for log and error messages.
   const std::string& server() const { return server_; }
 
  private:
@@ -73,12 +79,12 @@ class PrimaryLink final : private Reconnector::Link {
   std::unique_ptr<Connector> connector_;
   std::shared_ptr<Attempt> attempt_;  // of the connector
   std::unique_ptr<LoopConnection> connection_;
-  // An abandoned connection. At max_connections, another client would get its slot if it were
-  // closed.
+  // A connection that has timed out. It stays open until it is replaced: at max_connections,
+  // another client would get its slot.
   std::unique_ptr<Connection> stalled_;
   size_t probed_host_ = 0;  // the `turn` of the last probe that got a response
   std::string server_;
-  std::optional<BootTime> sent_;  // the running statements, by machine_clock_
+  std::optional<BootTime> sent_;  // when the running statements were sent, by machine_clock_
   BootTime last_healthy_;
   bool reported_upgrade_ = false;
 };

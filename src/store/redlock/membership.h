@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Keeps daemons whose quorums can be disjoint from granting at the same time.
+// Guards against daemons with conflicting lists of Redlock servers. If two lists share too few
+// servers, each daemon can reach a quorum without the other's, and both could grant one key. So a
+// daemon must join before it grants a lock, and grants no new one while it sees such a list.
 //
-// Each daemon publishes its server list in the directory of all its servers. To join, it reads the
+// Each daemon publishes its list on all its servers (src/store/directory.h). To join, it reads the
 // lists, writes its own and reads them again. The first read keeps a misconfigured daemon from
 // disturbing the others. The second ensures that, of two daemons that join at once, one sees the
 // other. A list stays until no lease can depend on it, even if its daemon has stopped.
@@ -28,13 +30,14 @@ class Membership {
   // Both outlive it.
   Membership(const Members& members, const RedlockOptions& options);
 
-  // Call it once `members` is complete. Servers without a directory are joined at once.
+  // Call it once `members` is complete. If a server has no directory, the daemon joins at once.
   void Start();
   // The server has connected, disconnected or lost its data.
   void OnServerChanged(size_t member);
 
   // Call Advance() at this time, and before any request is sent after it.
   BootTime due() const { return due_; }
+  // Reads and publishes what is due. Without `may_join`, a daemon that has not joined only reads.
   // Returns whether joined() or obstacle() has changed.
   bool Advance(bool may_join);
 
@@ -44,10 +47,11 @@ class Membership {
   const std::string& obstacle() const { return obstacle_; }
 
  private:
+  // kReading is the first read. kClaiming is the write and the second read.
   enum class Phase : uint8_t { kReading, kClaiming, kJoined };
 
   struct Server {
-    std::vector<std::string> ids;
+    std::vector<std::string> ids;  // of its latest processes, oldest first; a restart adds one
     // Until then other daemons may not have noticed its restart. Unset before its first response.
     std::optional<BootTime> restart_known_at;
     int in_flight = 0;  // requests of the current exchange
@@ -55,8 +59,8 @@ class Membership {
     std::optional<absl::Status> outcome;  // of the latest exchange that began in this phase
     absl::Duration round_trip;            // of that exchange
     BootTime next_exchange;
-    BootTime responds_until;
-    BootTime published_until;
+    BootTime responds_until;   // until then, this daemon's list says that the server responds
+    BootTime published_until;  // the end of the term that the last write to it began
   };
   struct Published {
     std::optional<ServerList> list;  // unset: unreadable
@@ -64,6 +68,7 @@ class Membership {
   };
 
   void Enter(Phase phase);
+  // Reads the lists at one server and, except in kReading, writes this daemon's.
   void Exchange(size_t member, BootTime now);
   void NoteProcess(size_t member);
   void NoteLists(const std::vector<Directory::Entry>& entries);
@@ -76,7 +81,7 @@ class Membership {
 
   const Members& members_;
   const RedlockOptions& options_;
-  const absl::Duration term_;  // for which one publication lets the daemon grant and renew
+  const absl::Duration term_;  // how long one publication lets the daemon grant and renew
   Phase phase_ = Phase::kReading;
   uint64_t phases_entered_ = 0;
   BootTime due_ = BootTime::Infinite();

@@ -1,9 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Orders the script calls to one server of a cluster, slot by slot. A call is sent at once if its
-// slot's marker is known. Otherwise the slot's calls wait: until its marker is opened, until its
-// migration is over, or, if it has moved, until those in flight have their responses. They then go
-// to the slot's new server in their original order.
+// Keeps the script calls to one server of a cluster in order, hash slot by hash slot, even if some
+// have to be repeated or redirected. One slot's delay does not hold up the others.
+//
+// A call needs its slot's marker, the stored value by which a script detects lost data. Opening the
+// slot reads it (scripts/failover/open_slot.lua). A call is sent at once if the marker is known and
+// no earlier call waits. Otherwise the slot's calls wait:
+//  * until the slot has been opened;
+//  * until its migration is over, or the cluster is up again;
+//  * if it has moved, until those in flight have their responses. They then go to the slot's new
+//    server in their original order.
 //
 // Everything happens on the loop's thread.
 #pragma once

@@ -3,6 +3,9 @@
 // What this daemon remembers of each hash slot: its marker, and whether it has moved since it was
 // opened. From that it knows whether the slot may have lost data. It is part of ClusterRecovery's
 // state, and does no I/O.
+//
+// A marker is a value stored beside the locks, which changes when they may have been lost. To open
+// a slot is to check and read its marker (scripts/failover/open_slot.lua).
 #pragma once
 
 #include <cstdint>
@@ -38,7 +41,7 @@ class SlotHistory {
   // The slot was opened with this marker. Returns whether the engine has to reclaim its holds: the
   // data may lack them, and no loss was reported since the slot's last response.
   bool Opened(int slot, const std::string& marker, bool in_grace);
-  // A loss was reported for all slots of a server.
+  // A data loss of all slots of a server was reported to the engine.
   void NoteForgotten() { ++forgettings_; }
 
   // A call found the slot's marker as it expected.
@@ -53,7 +56,7 @@ class SlotHistory {
 
  private:
   struct Use {
-    uint32_t answered_in = 0;
+    uint32_t answered_in = 0;  // `forgettings_` at the last NoteAnswer()
     BootTime answered_at;
     std::optional<size_t> marker;  // a hash of it; unset: never opened
     SlotMove move;
@@ -63,7 +66,7 @@ class SlotHistory {
   absl::Duration max_lease_;
   BootTime max_lease_seen_;
   std::vector<Use> uses_;     // by slot
-  uint32_t forgettings_ = 0;  // how many losses were reported
+  uint32_t forgettings_ = 0;  // how many data losses were reported to the engine
 };
 
 }  // namespace holdfast::redis

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//
+// Finds the key that a store request is for, whatever its operation.
 #pragma once
 
 #include "src/base/names.h"

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Times on which the failover scripts and the daemon must agree.
+// Times on which the failover scripts and the daemon must agree. The registry lists the daemons
+// that may hold locks, so that a promoted replica knows which of them must reclaim before its grace
+// period can end early (docs/internals/store-internals.md, "Failover").
 #pragma once
 
 #include <algorithm>
@@ -10,16 +12,17 @@
 namespace holdfast::redis {
 
 // A daemon that has not written its registry entry for this long counts as paused. An entry is
-// valid for two longest leases plus twice this time. So the entry at a replica whose data still
-// counts as recent covers all that the daemon grants until it would count as paused.
+// valid for twice the longest lease plus twice this time. That allows for a replica's lag: as long
+// as its data counts as recent, its copy of the entry covers every lock that the daemon grants
+// before it would count as paused.
 inline absl::Duration PauseAfter(absl::Duration max_lease) {
   return std::max(max_lease / 3, absl::Seconds(3));
 }
 // By how much the clocks of servers may differ, and theirs from the daemon's while a server is
 // down.
 inline constexpr absl::Duration kClockSkew = absl::Seconds(1);
-// How long a cluster's failovers take the full grace period after a daemon of a release without
-// shard registries was last seen. Its --max-lease is not known.
+// A daemon of an older release is in no shard's registry, and its --max-lease is not known. For
+// this long after one was last seen, every failover in a cluster has the full grace period.
 inline constexpr absl::Duration kUnregisteredFor = absl::Minutes(10);
 // Estimates of a grace period's end that differ by less are the same one.
 inline constexpr absl::Duration kGraceTolerance = absl::Milliseconds(50);

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Groups the requests of one loop iteration into script calls, in their order, and keeps requests
-// in a backlog while the server has enough work. Work is counted in acquires of an exclusive key.
+// Groups the requests of one loop iteration into script calls, in their order. A script blocks the
+// server, so the work of one call is bounded. So is the work in flight: further requests wait in
+// the backlog, where releases and renewals can go first (scripting/backlog.h). The unit of work is
+// what the acquire of an exclusive key costs the server.
 #pragma once
 
 #include <functional>
@@ -17,7 +19,7 @@ namespace holdfast::redis {
 
 class Batcher {
  public:
-  // Takes each finished call.
+  // Receives each call that is ready to be sent.
   using Output = std::function<void(std::unique_ptr<Command>)>;
 
   // `connection`, `pipeline` and `layout` outlive it.
@@ -31,6 +33,7 @@ class Batcher {
   // Whether the request has to wait in the backlog.
   bool MustWait(const StoreRequest& request) const;
   Backlog& backlog() { return backlog_; }
+  // Whether the work in flight and in the open batch is below the bound.
   bool HasRoom() const;
 
   // Adds a request to the open batch. `script` is kApply or kRenew.
@@ -43,7 +46,7 @@ class Batcher {
 
   // The result of an acquire shows what later requests for the key will cost.
   void Learn(const KeyName& name, const Result& result) { crowds_.Learn(name, result); }
-  // Whether the last call had a watched key. Those take no fast path.
+  // Whether the last call had a watched key. Such keys cost more: they have no fast path.
   void set_watched(bool watched) { watched_ = watched; }
   // Drops everything that was not sent.
   void Clear();
