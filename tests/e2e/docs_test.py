@@ -12,6 +12,7 @@ import sys
 import pytest
 
 from support.daemon import BIN, Daemon
+from support.waiting import TIMEOUT, until
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PROGRAMS = os.path.abspath(BIN)
@@ -81,6 +82,16 @@ def shell(command, folder, address=""):
     return subprocess.check_output(["sh", "-ec", command], cwd=folder, env=env, text=True, timeout=60)
 
 
+def bash_example(page, containing):
+    (example,) = (code for code in blocks(page, "bash") if containing in code)
+    return example
+
+
+@pytest.fixture
+def store(memory):
+    return memory
+
+
 def test_a_missing_file_or_heading_is_a_broken_link(tmp_path):
     page = tmp_path / "a.md"
     page.write_text("# The `top`\n[a](#the-top) [b](#bottom) [c](c.md)")
@@ -134,15 +145,53 @@ def test_the_references_are_current():
     subprocess.run([sys.executable, ROOT / "scripts/generate_reference.py", "--check"], check=True)
 
 
-@pytest.mark.parametrize("page", ["README.md", "docs/getting-started.md"])
+@pytest.mark.parametrize("page", ["README.md", "docs/shell.md"])
 def test_shell_examples_run(page, memory, folder):
     with Daemon(memory) as daemon:
         assert re.search(r"fencing token \d+", shell("\n".join(commands(page, "holdfast")), folder, daemon.address))
 
 
-def test_the_ci_example_runs(memory, folder):
-    with Daemon(memory) as daemon:
-        assert "released deploy" in shell("\n".join(commands("docs/shell.md", "holdfast")), folder, daemon.address)
+def test_a_script_locks_itself(jobs):
+    jobs.script("backup", bash_example("docs/shell.md", "HOLDFAST_KEY"))
+    assert jobs.run("./backup 'two words'")[:2] == (0, "backing up two words")
+    assert jobs.run("holdfast acquire backup >/dev/null; ./backup")[:2] == (124, "")
+
+
+def test_the_trap_cleans_up_after_a_loss(jobs):
+    job = jobs.start(bash_example("docs/shell.md", "export.tmp"))
+    until((jobs.folder / "export.tmp").exists, TIMEOUT, "the export begins")
+    assert jobs.run("holdfast force-release export")[0] == 0
+    assert (job.wait(), list(jobs.folder.glob("export.*"))) == (125, [])
+
+
+def test_a_script_tells_a_busy_lock_from_an_outage(jobs, daemon):
+    example = bash_example("docs/shell.md", "case $?")
+    jobs.script("report", "#!/bin/sh\n")
+    assert jobs.run(example)[:2] == (0, "done")
+    assert jobs.run(f"holdfast acquire report >/dev/null\n{example}") == (0, "another host is running the report", "")
+    daemon.kill()
+    assert jobs.run(example)[0] == 1
+
+
+def test_the_example_of_a_shell_test_prints_what_it_says(jobs):
+    example = bash_example("docs/shell.md", "holdfastd")
+    code, output, _ = jobs.run(example)
+    assert (code, re.findall(r"^\w+: \d+$", output, re.MULTILINE)) == (0, re.findall("# prints (.*)", example))
+
+
+def test_a_lock_lasts_for_the_rest_of_a_script(jobs):
+    jobs.script("deploy.sh", "#!/bin/sh\nholdfast inspect deploy\n")
+    assert "held by" in jobs.run(bash_example("docs/shell-reference.md", "--fd=9"))[1]
+    assert jobs.run("holdfast run deploy --wait=1m -- true")[0] == 0
+
+
+def test_the_ci_workflow_runs(jobs):
+    (workflow,) = blocks("docs/shell-reference.md", "yaml")
+    for name in ("migrate.sh", "deploy.sh"):
+        jobs.script(name, "#!/bin/sh\nholdfast run deploy --wait=0 -- true\n[ $? = 124 ]\n")
+    results = [jobs.run(f"RUNNER_TEMP=$PWD; {step}") for step in re.findall(r"- run: (.*)", workflow)]
+    assert [code for code, _, _ in results] == [0] * 5
+    assert results[-1][1] == "released deploy"
 
 
 def test_store_urls_are_valid(folder):
@@ -162,7 +211,7 @@ def test_the_documented_redis_permissions_suffice(redis_server, folder):
     redis_server.client.execute_command(*shlex.split(blocks("docs/stores/redis.md", "redis")[0]))
     with Daemon(redis_server.url.replace("://", "://holdfast:PASSWORD@"), "--no-grace") as daemon:
         waiting = ["holdfast acquire busy --lease=500ms", "holdfast run busy --fifo --wait=30s -- true"]
-        shell("\n".join(commands("docs/getting-started.md", "holdfast") + waiting), folder, daemon.address)
+        shell("\n".join(commands("docs/shell.md", "holdfast") + commands("docs/fleet.md", "holdfast") + waiting), folder, daemon.address)
     assert [denied["object"] for denied in redis_server.client.acl_log() if "config" not in denied["object"]] == []
 
 

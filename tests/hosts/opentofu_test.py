@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The OpenTofu recipe of docs/shell.md, on the local backend."""
+"""The OpenTofu recipe of docs/shell-reference.md, on the local backend."""
 
 import json
 import os
@@ -28,7 +28,7 @@ STEP = "mkdir inside && sleep 1.1 && rmdir inside && echo done >>runs"
 
 def test_runs_take_turns_and_a_killed_one_leaves_no_lock(daemon, tmp_path):
     prefix = subprocess.check_output([HERE / "opentofu/task", "build"], text=True).strip()
-    recipe = re.search(r"^holdfast run tofu/.*", (HERE / "../../docs/shell.md").read_text(), re.MULTILINE)[0]
+    recipe = re.search(r"^holdfast run tofu/.*", (HERE / "../../docs/shell-reference.md").read_text(), re.MULTILINE)[0]
     (tmp_path / "main.tf").write_text(CONFIGURATION)
     with Jobs(tmp_path, daemon.address) as jobs:
         def apply(step):
