@@ -151,6 +151,11 @@ def test_shell_examples_run(page, memory, folder):
         assert re.search(r"fencing token \d+", shell("\n".join(commands(page, "holdfast")), folder, daemon.address))
 
 
+def test_the_examples_of_lock_types_run(memory, folder):
+    with Daemon(memory) as daemon:
+        assert "inside both" in shell("\n".join(commands("docs/locking.md", "holdfast")), folder, daemon.address)
+
+
 def test_a_script_locks_itself(jobs):
     jobs.script("backup", bash_example("docs/shell.md", "HOLDFAST_KEY"))
     assert jobs.run("./backup 'two words'")[:2] == (0, "backing up two words")
