@@ -1,8 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// One primary of a cluster: a Node with a marker for each hash slot that the server has. It opens a
-// slot's marker (open_slot.lua) before the first request for it, and returns requests for other
-// slots to the ClusterStore. Requests wait for the first attempt to connect.
+// Sends requests to one primary of a Redis Cluster. It adds to Node (node/node.h) what differs in a
+// cluster: each hash slot has its own marker, the stored value by which a script detects lost data.
+// Before the first request for a slot, this class opens the slot: open_slot.lua checks the marker,
+// begins a grace period if one is needed, and returns the marker.
+//
+// Requests for a slot that has moved go back to the ClusterStore, in their order. Requests that
+// arrive before the first attempt to connect has ended wait for it.
 //
 // Everything happens on the loop's thread.
 #pragma once
@@ -28,7 +32,8 @@ class ClusterNode final : public NodeState,
   // `url` is the server's, and has its id. `cluster` outlives the node.
   ClusterNode(const RedisStoreOptions& options, const NodePlace& at, const RedisUrl& url,
               uv_loop_t* loop, ClusterStore* cluster);
-  // Stops here, because the end of the connection calls this object.
+  // Stops before the members are destroyed, because closing the connection calls back into this
+  // object.
   ~ClusterNode() override { Stop(); }
   static ClusterNode& Of(NodeState& state) { return static_cast<ClusterNode&>(state); }
 
@@ -41,12 +46,14 @@ class ClusterNode final : public NodeState,
   void Apply(const ClusterRecovery::ToNode& effect);
   // The slot is at another node. ClusterStore::HandOver() follows, maybe at once.
   void Leave(int slot) { gate_.Leave(slot); }
-  // Opens the slot soon if it is in use, before a request needs it. Its marker then names this
-  // server, and what other servers lose later does not concern it.
+  // If the slot is in use, opens it soon, before a request needs it. Its marker then names this
+  // server, so that a later data loss on another server does not give it a grace period.
   void OpenSoon(int slot);
-  // A renewal that accesses only the lock. `asked`: the server is importing the slot.
+  // Sends a renewal whose slot is migrating, with a script that accesses only the lock's key.
+  // `asked`: this server is importing the slot, so ASKING must precede the call.
   void RenewAlone(StoreRequest renewal, bool asked);
   // The slot has come from another server, with wait queues that have entries of `daemon`.
+  // Continues that daemon's heartbeats here.
   void TakeOverQueues(int slot, const std::string& daemon);
   // The result of a read that the watch feed had to make at another node.
   void OnReadElsewhere(Result result) { responder_.Respond(kFeedRequestId, std::move(result)); }
@@ -82,12 +89,14 @@ class ClusterNode final : public NodeState,
 
   ClusterRecovery::SlotPast PastOf(int slot);
   void LoadOpenSlot();
+  // Opens the next few slots of `to_open_`.
   void OpenMore();
   void SendOpenSlot(int slot);
   void OnMarker(int slot, BootTime sent, const redisReply& reply);
   void OnNotOpened(int slot, const redisReply& reply);
   void NotCarriedOut(std::unique_ptr<Command> command, const SlotTrouble& trouble);
   void OnRenewedAlone(StoreRequest renewal, bool asked, BootTime sent, const redisReply* reply);
+  // The migration is over, so the renewal joins the slot's other calls again.
   void SendBehindOthers(StoreRequest renewal);
   // A listing leaves out the keys of a slot that is being moved.
   void SkipSlot(std::unique_ptr<Command> command);
@@ -105,8 +114,8 @@ class ClusterNode final : public NodeState,
   NodeMonitor monitor_;
   SlotGate gate_;
   UvTimer open_timer_;
-  std::string open_slot_sha_;  // empty: the server does not know the script
-  std::deque<int> to_open_;
+  std::string open_slot_sha_;        // empty: the server does not know the script
+  std::deque<int> to_open_;          // the slots passed to OpenSoon()
   std::vector<StoreRequest> early_;  // submitted before the first attempt to connect was over
   bool watched_ = false;
 };

@@ -1,8 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The failover protocol of a cluster (docs/internals/store-internals.md, "Cluster"). Each hash slot
-// has its own grace period, which open_slot.lua decides from what this machine knows: PastOf(). For
-// that it
+// Keeps a key from getting two holders when a server of a Redis Cluster loses data, or a hash slot
+// loses it while it moves (docs/internals/store-internals.md, "Cluster").
+//
+// Each slot has its own grace period and its own marker, a stored value that changes when data may
+// have been lost. To open a slot is to run open_slot.lua, which checks the marker and decides the
+// grace period. The script needs facts that the slot's data cannot show, and this class supplies
+// them in PastOf(). The class
 //
 //  * tracks which slots have moved, and when any node may last have lost data. It sees that in the
 //    slot maps and each node's SlotActivity, and takes earlier events from the layout record;
@@ -32,7 +36,7 @@ class ClusterRecovery {
   struct ToNode {
     enum Action {
       kPollActivity,       // OnActivity() follows
-      kReadRecord,         // read its record now instead of with the next periodic call
+      kReadRecord,         // read the node's record (meet.lua) now, not with the next periodic call
       kRefuseUnconfirmed,  // refuse the grants and renewals that wait for confirmation, with `why`
       kCloseSlots,         // open each slot again before its next use
       kOpenSlots,          // open those of `slots` that are in use, before a request needs them
@@ -53,12 +57,15 @@ class ClusterRecovery {
     Shard* shard;
     std::optional<Shard::Check> check;
   };
+  // An operator has ended the grace period. End that of the shard's registry too.
   struct EndShardGrace {
     Shard* shard;
   };
+  // Destroy the shard's registry, which signs this daemon off there.
   struct RemoveShard {
     std::shared_ptr<Shard> shard;  // the last reference
   };
+  // Store the layout for daemons that start later (layout.h).
   struct WriteLayout {
     Layout layout;
     absl::Duration max_lease;
@@ -72,7 +79,8 @@ class ClusterRecovery {
                               WriteLayout, SetTimer, StoreEvent>;
   using Effects = std::vector<Effect>;
 
-  // `topology` outlives it. `no_grace` applies until the store is first up.
+  // `topology` outlives it. `no_grace`: the operator vouches that no lock is in use; it applies
+  // until the store is first up.
   ClusterRecovery(ClusterTopology* topology, absl::Duration max_lease, bool no_grace)
       : topology_(*topology), max_lease_(max_lease), no_grace_(no_grace) {}
 
@@ -98,8 +106,9 @@ class ClusterRecovery {
 
   // ---- Opening a slot (open_slot.lua)
   // A node that has given a slot away since its last poll may have been flushed before that, and a
-  // node that is down may have given its last slot away first. A slot that has moved is opened only
-  // once polls and the next slot map have settled both.
+  // node that is down may have given its last slot away first. So a slot that has moved is opened
+  // only once polls and the next slot map have settled both questions. PollSources() starts those
+  // polls, and KnowsSources() says whether the wait is over.
   [[nodiscard]] Effects PollSources();
   bool KnowsSources(BootTime now) const;
   // What a slot's grace period depends on, besides its own data. Durations are ages.
@@ -110,19 +119,19 @@ class ClusterRecovery {
     std::optional<BootTime> moved_at;       // SlotMove::at
     std::optional<absl::Duration> seen;     // this daemon last saw its marker somewhere
     std::optional<absl::Duration> vouched;  // an operator or the shard vouched that nothing is lost
-    int64_t token = 0;                      // the greatest that was granted
-    absl::Duration max_lease;               // the greatest among the daemons
+    int64_t token = 0;                      // the greatest fencing token that was granted
+    absl::Duration max_lease;               // the greatest --max-lease among the daemons
   };
   SlotPast PastOf(int slot, const NodeState& node, BootTime now);
   struct OpenedSlot {
     int slot = kNoSlot;
     std::string marker;
     absl::Duration grace;
-    std::string why;  // for the log
-    bool marker_gone = false;
+    std::string why;           // for the log
+    bool marker_gone = false;  // the slot has lost its keys, although no server has lost data
     BootTime sent;
   };
-  // Comes before any response about the slot.
+  // Must be called before any response about the slot is passed to the engine.
   [[nodiscard]] Effects OnSlotOpened(NodeState& node, const OpenedSlot& opened, BootTime now);
   // A call found the slot's marker as it expected.
   void NoteMarkerSeen(int slot, BootTime now) {
@@ -143,14 +152,15 @@ class ClusterRecovery {
   [[nodiscard]] Effects OnShardAdmits(const Shard& shard, BootTime now);
 
   // ---- Grace periods
-  // After each kUp, and before kDown. No grace period is reported in between.
+  // Call OnStoreUp() after each kUp event, and OnStoreDown() before kDown. While the store is down,
+  // only the end of a grace period is reported.
   [[nodiscard]] Effects OnStoreUp(BootTime now);
   void OnStoreDown() { store_up_ = false; }
-  // One of the node's slots grants nothing for so long.
+  // One of the node's slots grants nothing for `remaining`.
   [[nodiscard]] Effects OnGrace(NodeState& node, absl::Duration remaining, const std::string& why,
                                 BootTime now);
   [[nodiscard]] Effects OnTimer(BootTime now);
-  // Ends all of them on an operator's word.
+  // Ends all grace periods, because an operator has vouched that no lost lock is in use.
   [[nodiscard]] Effects EndGrace(BootTime now);
 
  private:
@@ -170,7 +180,9 @@ class ClusterRecovery {
   void AssignShards(BootTime now);
   void RouteShards();
   void SetRouted(Shard& shard, bool routed);
+  // See Shard::Distrust().
   void Distrust(Shard* shard, BootTime now);
+  // Has the shard checked again soon, so that its proof becomes newer than the latest loss.
   void AdvanceProof(Shard* shard);
   std::optional<BootTime> ProofOf(const Shard& shard) const;
   bool KnowsMigrationsOf(const NodeState& node) const;
@@ -191,12 +203,13 @@ class ClusterRecovery {
   std::vector<NodeState*> primaries_;  // by slot, according to the last map
   std::optional<BootTime> mapped_at_;
   std::optional<BootTime> shards_mapped_at_;  // not advanced by OnLayoutRead()
+  // A node is down: moved slots wait for a map until then.
   std::optional<BootTime> awaits_map_until_;
   bool has_read_layout_ = false;
   BootTime lost_at_;
   bool store_up_ = false;
   std::optional<BootTime> first_up_at_;
-  std::optional<BootTime> ended_at_;  // by an operator
+  std::optional<BootTime> ended_at_;  // when an operator ended the grace periods
   int64_t token_ = 0;
   uint64_t losses_ = 0;  // how many kForgot were emitted
 };

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A Store over all primaries of a Redis Cluster. A request goes to the node that has its key's hash
-// slot, and is routed again if the slot has moved. It feeds ClusterRecovery with slot maps and the
-// nodes' events, and applies its effects.
+// The Store for a Redis Cluster. A request goes to the primary that has its key's hash slot
+// (cluster_node.h), and is routed again if the slot has moved. The decisions about data loss and
+// grace periods are made by ClusterRecovery. This class passes it the slot maps and the nodes'
+// events, and carries out the effects that it returns.
 //
 // The store is up while one of the servers is. Requests for the others' keys get
 // StoreFailureKind::kRefused.
@@ -27,7 +28,7 @@ namespace holdfast::redis {
 
 class ClusterStore final : public Store {
  public:
-  // `url` has seeds.
+  // `url` has seeds: the servers that are asked for the first slot map.
   ClusterStore(RedisStoreOptions options, const RedisUrl& url, uv_loop_t* loop);
   ~ClusterStore() override { Stop(); }
 
@@ -66,7 +67,7 @@ class ClusterStore final : public Store {
   void HandOver(int slot, std::vector<StoreRequest> requests);
   // The renewal's slot is being moved, and its lock has arrived at `address` already.
   void RenewAt(const RedisAddress& address, StoreRequest renewal);
-  // See Recovery::Repeat.
+  // Sends recent writes again after a data loss (Recovery::Repeat).
   void Repeat(std::vector<StoreRequest> requests);
   void Respond(uint64_t id, Result result);
   void Emit(StoreEvent event);
@@ -83,6 +84,8 @@ class ClusterStore final : public Store {
   void NoteDown(const std::string& why);
   void Dispatch(StoreRequest&& request);
   void Route(StoreRequest&& request);
+  // No node has the request's slot. Keeps the request for the next slot map, and fails it after a
+  // timeout.
   void Seek(StoreRequest request);
   void List(StoreRequest request);
   void OnListed(uint64_t id, ListPage* page);

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The subscriptions to key releases, and the watches, on all servers of a cluster. To the engine a
-// subscription lasts as long as the store is up. Here it is made again when a server comes back or
-// the key's slot moves.
+// Keeps the engine's subscriptions to key releases, and its watches, in force on all servers of a
+// cluster. The engine expects a subscription to last as long as the store is up, but a single
+// server can fail and a key's slot can move. So this class subscribes again in both cases, and then
+// wakes the key's waiters, because they may have missed a release.
 #pragma once
 
 #include <cstdint>
@@ -43,8 +44,9 @@ class ClusterSubscriptions {
   void Clear();
 
  private:
-  // The engine uses no id from here on.
+  // The ids of this class's own requests begin here, above all ids of the engine.
   static constexpr uint64_t kFirstOwnId = uint64_t{1} << 63;
+  // Why this class has sent a request to a node.
   struct Purpose {
     enum class Kind { kSubscribe, kSubscribeAgain, kWatch, kWatchAgain, kRead };
     Kind kind = Kind::kSubscribe;

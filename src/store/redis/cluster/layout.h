@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What running daemons record for those that start later, which cannot see what happened before:
-// the cluster's primaries, when their slots last moved, and when data may last have been lost.
-// LayoutRecord stores it.
+// The layout is a summary of a cluster's past: its primaries, when their slots last moved, and when
+// data may last have been lost. A daemon needs these facts to decide a slot's grace period, but
+// cannot observe what happened before it started. So running daemons record the layout for those
+// that start later (layout_record.h).
 #pragma once
 
 #include <cstdint>
@@ -18,15 +19,15 @@ namespace holdfast::redis {
 struct Layout {
   struct Primary {
     std::string id;
-    uint64_t slots = 0;          // a digest
-    uint64_t migrate_calls = 0;  // see SlotActivity
+    uint64_t slots = 0;          // a digest of the primary's slots
+    uint64_t migrate_calls = 0;  // see SlotActivity in node_state.h
     uint64_t addslots_calls = 0;
-    BootTime moved_at = {};  // the latest SlotMove::at of its slots
+    BootTime moved_at = {};  // when one of its slots last moved or was migrating
 
     friend bool operator==(const Primary&, const Primary&) = default;
   };
   std::vector<Primary> primaries = {};
-  BootTime lost_at = {};  // as in LostInMove
+  BootTime lost_at = {};  // when any node may last have lost data
 
   friend bool operator==(const Layout&, const Layout&) = default;
 };

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Stores the cluster's Layout. Copies are in a few fixed slots, so that one outlives a shard that
-// is lost. They expire with the last lease that their writer can have granted.
+// Stores the cluster's Layout (layout.h) in Redis, so that a daemon that starts later learns of
+// earlier slot moves and data losses. Copies are kept in a few fixed slots, so that one survives
+// the loss of a shard. They expire with the last lease that their writer can have granted.
 //
 // Everything happens on the loop's thread.
 #pragma once

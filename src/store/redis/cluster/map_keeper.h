@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Keeps the cluster's slot map up to date. It reads the map from one server every second, and
-// sooner on request. If that server does not respond or reports the cluster as down, it asks the
-// next one.
+// Keeps the cluster's slot map up to date, which says which primary has each hash slot. It reads
+// the map from one server every second, and sooner on request. If that server does not respond or
+// reports the cluster as down, it asks the next one.
 //
 // Everything happens on the loop's thread.
 #pragma once
@@ -46,11 +46,11 @@ class MapKeeper final : private Connection::Owner {
   const OnMap on_map_;
   const OnNone on_none_;
   std::vector<RedisAddress> servers_;  // to ask
-  size_t first_ = 0;                   // the index of the one for turn 0
-  size_t failures_ = 0;                // consecutive ones
+  size_t first_ = 0;                   // an attempt asks the server at this index plus its turn
+  size_t failures_ = 0;                // how many servers have failed in a row
   Connection connection_;
   UvTimer timer_;
-  bool soon_ = false;
+  bool soon_ = false;  // RefreshSoon() has scheduled a read
   // The cluster's state and epoch according to the current server, and the epoch of the last map.
   bool cluster_is_ok_ = false;
   uint64_t epoch_ = 0;

@@ -1,7 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Keeps a NodeState up to date. On each new connection, and then every second, it asks the server
-// for its role, its record (meet.lua) and its SlotActivity.
+// Polls one primary of a cluster for signs of lost data, and keeps its NodeState (node_state.h) up
+// to date. On each new connection, and then periodically, it reads
+//  * the server's role;
+//  * the node's record, in which daemons note for each other since when the server has lost no data
+//    (meet.lua);
+//  * the SlotActivity: migrations, flushes and slot assignments.
 //
 // Everything happens on the loop's thread.
 #pragma once
@@ -34,13 +38,15 @@ class NodeMonitor {
 
   // Reads and rewrites the node's record in `slot`, which the server has. `then` is as for Start().
   void ReadRecord(int slot, const Then& then);
-  // The same in any slot, ignoring errors.
+  // Does the same in the node's first slot, and ignores errors.
   void RefreshRecord();
-  // `then` is called once a poll that began no earlier than this call has ended, and not at all if
-  // the connection breaks. A node that refuses shows no migration.
+  // Reads the SlotActivity. `then` is called once a poll that began no earlier than this call has
+  // ended, and not at all if the connection breaks. A node that refuses the commands counts as
+  // having no migration.
   void PollActivity(Then then = nullptr);
 
-  // The server has granted a lock in that slot.
+  // The server has granted a lock in that slot. If a server that hides its ids later lacks this
+  // token, it has lost data.
   void NoteGrant(int slot, int64_t token) {
     if (token > last_grant_.token) last_grant_ = {slot, token};
   }
@@ -53,6 +59,7 @@ class NodeMonitor {
 
   void OnTick();
   void ReportMaxLease();
+  // ReadRecord() for a server that hides its run id or replication id.
   void ReadHiddenRecord(int slot, const Then& then);
   std::vector<std::string> RecordArguments(int slot, const Handshake::Evidence& evidence = {},
                                            bool lacks_grant = false) const;

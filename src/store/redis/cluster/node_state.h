@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // What this daemon knows about one primary of a cluster: its slots, its migrations, and since when
-// it has lost no data. It is part of ClusterRecovery's state, and does no I/O.
+// it has lost no data. ClusterRecovery decides the slots' grace periods from these facts, and
+// NodeMonitor collects them. Nothing here does I/O.
 #pragma once
 
 #include <cstdint>
@@ -19,17 +20,20 @@ namespace holdfast::redis {
 
 class Shard;
 
-// Which incarnation a server is, and when it last lost data by a restart, a promotion or a flush.
-// Redis does not report that time, so daemons keep it for each other in the node's record
-// (meet.lua).
+// Tracks when a server last lost data by a restart, a promotion or a flush. Redis does not report
+// that time, so daemons keep it for each other in a key on the server, the node's record
+// (meet.lua). An incarnation is one lifetime of a primary's data: a restart or a promotion begins a
+// new one.
 class NodeHistory {
  public:
-  // The server behind a new connection. Until OnRecord(), a new incarnation has only just lost
-  // data.
+  // Identifies the server behind a new connection. Until OnRecord(), a new incarnation counts as
+  // having lost data just now.
   void OnHandshake(const ServerInfo& server, BootTime now);
-  // The result of meet.lua. `unregistered`: a daemon of a release without shard registries may run.
+  // The result of meet.lua. `unregistered`: a daemon of an older release may be running, which does
+  // not enter itself in the shards' registries (shard.h).
   void OnRecord(absl::Duration intact_for, std::string losses, bool unregistered, BootTime now);
-  // hidden_loss.lua could not run, which counts as a loss.
+  // hidden_loss.lua, the check for a server that hides its ids, could not run. That counts as a
+  // loss.
   void OnUnverified(BootTime now) { intact_since_ = unverified_at_ = now; }
 
   // Whether `server`, from INFO replication, is still this incarnation and a primary.
@@ -55,27 +59,28 @@ class NodeHistory {
   std::string losses_;
   BootTime intact_since_;
   BootTime unverified_at_;
-  uint32_t versions_ = 0;
+  uint32_t versions_ = 0;  // how many incarnations and data losses this daemon has seen
 };
 
 // What operators do to a node's slots, which the slot map does not show: slots that are open for a
 // migration, keys that were migrated away or flushed, and slots that were assigned without data.
 struct SlotActivity {
   std::vector<Migration> migrations = {};
-  // By the node's statistics, which begin with its process.
+  // Call counts from the node's command statistics, which begin with its process.
   uint64_t migrate_calls = 0;
   uint64_t addslots_calls = 0;
   uint64_t flush_calls = 0;
-  std::optional<uint64_t> setslot_calls = std::nullopt;  // unset: they do not count subcommands
-  BootTime asked_at = {};                                // BootTime(): never
+  // Unset: the server does not count subcommands.
+  std::optional<uint64_t> setslot_calls = std::nullopt;
+  BootTime asked_at = {};  // when the poll was sent; BootTime(): never
 };
 
 struct NodeState {
   NodeState(NodePlace at, std::string described)
       : place(std::move(at)), description(std::move(described)) {}
 
-  // It got its first slots after this daemon had started, and has not changed since. So it cannot
-  // have lost any of their data.
+  // Whether the node got its first slots after this daemon had started, and has not changed since.
+  // Such a node cannot have lost any of its slots' data.
   bool is_fresh() const { return joined && !history.was_promoted() && !history.has_changed(); }
   bool is_out_of_service() const { return was_tried && !up; }
 
@@ -89,14 +94,14 @@ struct NodeState {
   SlotActivity activity;
 
   // By the latest slot map.
-  size_t slots = 0;  // how many it has
+  size_t slots = 0;  // how many the node has
   uint64_t slots_digest = 0;
-  int anchor = kNoSlot;
-  Shard* shard = nullptr;  // that it leads or last led
+  int anchor = kNoSlot;    // the slot that holds its shard's marker and registry (topology.h)
+  Shard* shard = nullptr;  // the shard whose primary it is, or last was
 
   BootTime moved_at;      // when one of its slots last arrived or was migrating
   BootTime gave_slot_at;  // when this daemon last saw one of them go to another node
-  BootTime grace_until;   // the latest of its slots, as far as is known
+  BootTime grace_until;   // when the last known grace period of its slots ends
 };
 
 }  // namespace holdfast::redis

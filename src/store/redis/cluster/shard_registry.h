@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Does the I/O of a Shard, on a connection of its own to the shard's primary: the calls of its
-// Recovery, and check_shard.lua.
+// Does the I/O of a Shard (shard.h), which decides when a cluster's grace periods may end early. On
+// a connection of its own to the shard's primary, it keeps this daemon's entry in the shard's
+// registry, the list of daemons that must reclaim after a failover. It also runs check_shard.lua,
+// which finds out whether the primary has every lock that may be in use.
 //
 // Everything happens on the loop's thread.
 #pragma once
@@ -49,6 +51,8 @@ class ShardRegistry final : public Shard, private Connection::Owner, private Pip
   void CheckNow();
   void OnCheckReply(const Check& check, BootTime sent, const redisReply& reply);
   void OnError(const redisReply& reply);
+  // After a refused request, polls until the shard admits acquires again, so that the waiters are
+  // woken.
   void OnAdmissionTimer();
   void NoteTried();
 
@@ -77,7 +81,7 @@ class ShardRegistry final : public Shard, private Connection::Owner, private Pip
   UvTimer check_timer_;
   UvTimer admission_timer_;
   std::optional<RedisUrl> server_;
-  Connection::Found awaiting_server_;
+  Connection::Found awaiting_server_;  // the attempt to connect that waits for ConnectTo()
   std::string why_down_;
 };
 

@@ -14,6 +14,7 @@ struct redisReply;
 
 namespace holdfast::redis {
 
+// A node's id in the cluster, and its address.
 struct NodePlace {
   std::string id;
   RedisAddress address;

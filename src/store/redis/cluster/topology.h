@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The primaries and shards of a cluster, and which primary gets the requests for each hash slot. A
-// slot changes its node only after the previous one has responded to everything, which keeps the
+// slot's route changes only after the previous primary has responded to everything, which keeps the
 // requests for a key in order. It does no I/O.
 #pragma once
 
@@ -15,17 +15,18 @@
 
 namespace holdfast::redis {
 
-// A shard's anchor is its slot of the lowest rank. Ranks are scattered, so that moving a range of n
-// slots changes the anchor about log n times. They are part of the stored format.
+// A shard (shard.h) keeps its failover state in its anchor, which is its slot of the lowest rank.
+// Ranks are scattered, so that moving a range of n slots changes the anchor about log n times. They
+// are part of the stored format.
 constexpr int AnchorRank(int slot) { return (slot * 10125) % kHashSlots; }
 
 class ClusterTopology {
  public:
   struct Route {
     NodeState* now = nullptr;   // null: no node has the slot
-    NodeState* next = nullptr;  // once `now` has responded to everything
+    NodeState* next = nullptr;  // takes over once `now` has responded to everything
     BootTime redirected_at;     // when the slot's own server last named `next`
-    BootTime sought_since;      // no request for the slot has been carried out since
+    BootTime sought_since;  // since when requests have been waiting for some node to have the slot
   };
 
   static std::string KeyOf(const NodePlace& place);
@@ -50,7 +51,8 @@ class ClusterTopology {
   std::vector<int> SlotsRoutedTo(const NodeState& node) const;
   // The lowest of those; kNoSlot if there is none.
   int FirstSlotOf(const NodeState& node) const;
-  // Of several addresses, the one that has slots. Null if there is none.
+  // The node with this id. If the id is known at several addresses, it is the one that has slots.
+  // Null if there is none.
   NodeState* WithId(const std::string& id) const;
 
  private:

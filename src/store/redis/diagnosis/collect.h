@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Asks one server for the facts that the checks need. Nothing here writes to it.
+// Collects from one Redis server or sentinel the facts (facts.h) by which `holdfastd` checks its
+// store's setup (src/store/diagnosis.h). Nothing here writes to the server.
 #pragma once
 
 #include "src/store/diagnosis.h"

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What Redis servers say about themselves, and the daemon's settings to judge it by.
+// The input of the checks of a Redis setup (src/store/diagnosis.h): what the servers report about
+// themselves, and the daemon's settings. collect.h gathers these facts, and judge_server.h and
+// judge_topology.h turn them into findings without any I/O.
 #pragma once
 
 #include <cstdint>
@@ -23,7 +25,7 @@ struct DiagnosisSettings {
   absl::Duration max_lease;
   size_t acked_replicas = 0;
   Topology topology = Topology::kSingle;
-  bool info_only = false;  // asks servers nothing else, so a strict ACL logs no denial
+  bool info_only = false;  // send servers only INFO, so that a strict ACL logs no denial
 };
 
 // Names and values, as INFO and CONFIG GET return them.
@@ -55,7 +57,7 @@ struct ServerFacts {
   absl::StatusOr<Fields> info;
   absl::StatusOr<Fields> config;
   absl::StatusOr<absl::Duration> clock_offset;  // positive: the server's clock is ahead
-  // Of the commands and channels that Holdfast uses, those that its user may not.
+  // The commands and channels that Holdfast needs and that the ACL denies to its user.
   absl::StatusOr<std::vector<std::string>> denied;
   absl::StatusOr<std::vector<absl::Duration>> max_leases;  // of the daemons that may hold locks
   absl::Status wait;         // the response to WAIT; asked only if HidesFailovers()
@@ -68,7 +70,7 @@ struct SentinelFacts {
   absl::Status connection;  // also fails if it does not know the primary's name
   std::string primary;      // "host:port"
   absl::Status quorum;      // SENTINEL CKQUORUM; PERMISSION_DENIED if that is not allowed
-  int64_t sentinels = 0;    // that it knows, itself included; 0: unknown
+  int64_t sentinels = 0;    // how many it knows, itself included; 0: unknown
 };
 
 }  // namespace holdfast::redis

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Findings about replicas, sentinels, clusters and Redlock quorums. Pure functions.
+// Checks whether replicas, sentinels, a cluster or the servers of a Redlock are set up safely for
+// locks. These functions do no I/O: they turn the facts that collect.h has gathered into findings
+// for the operator (src/store/diagnosis.h).
 #pragma once
 
 #include "absl/types/span.h"
@@ -19,7 +21,8 @@ void JudgeSentinels(absl::Span<const SentinelFacts> sentinels, Findings* finding
 void JudgeCluster(const absl::StatusOr<Fields>& state, absl::Span<const ServerFacts> primaries,
                   Findings* findings);
 
-// Reports the servers that cannot be reached or have a vote twice.
+// Reports the servers that cannot be reached, and those that are listed twice and so would vote
+// twice.
 void JudgeRedlock(absl::Span<const ServerFacts> servers, Findings* findings);
 
 }  // namespace holdfast::redis

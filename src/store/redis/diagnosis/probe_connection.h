@@ -1,4 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
+//
+// The connection that the checks of a Redis setup (src/store/diagnosis.h) use. It is separate from
+// the store's connections, and needs no event loop.
 #pragma once
 
 #include <memory>

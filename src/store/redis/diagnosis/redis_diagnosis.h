@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The checks of a Redis store. See src/store/diagnosis.h.
+// Checks whether a Redis store is reachable and set up safely for locks, and returns findings for
+// the operator. src/store/diagnosis.h describes such checks.
 #pragma once
 
 #include "absl/types/span.h"

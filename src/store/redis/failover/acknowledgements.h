@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Delays grants and renewals until the server has confirmed them. Enough replicas must have them
-// (--replication=acked:N), and the server must still be the same primary: it keeps its connections
-// when it is made a replica, and then a primary again with other data. So a WAIT and an INFO follow
-// the writes of each loop iteration. A server responds in order, so their responses cover all
-// earlier ones.
+// Withholds grants and renewals from the engine until the server has confirmed two things, without
+// which a client could rely on a write that a failover drops:
+//  * Enough replicas have the write (--replication=acked:N).
+//  * The server is still the same primary. It keeps its connections when it is made a replica, and
+//    then a primary again with other data.
+//
+// So a WAIT and an INFO follow the writes of each loop iteration. A server responds in order, so
+// their responses cover all earlier writes.
 //
 // WAIT blocks the connection, so it is short. If it times out, grants fail. Renewals go on waiting
 // until INFO shows that the replicas have reached their offset.
@@ -33,7 +36,7 @@ class Acknowledgements {
  public:
   using Deliver = std::function<void(uint64_t id, decltype(StoreReply::result) result)>;
 
-  // `replicas`: how many must have it. `connection` and `clock` outlive it.
+  // `replicas`: how many must have a write. `connection` and `clock` outlive this object.
   Acknowledgements(size_t replicas, Connection* connection, const Clock& clock, LogFunction log,
                    Deliver deliver)
       : configured_(replicas),
@@ -45,8 +48,8 @@ class Acknowledgements {
   // After each handshake. `wait_error`: the server's response to WAIT, if that was an error.
   void OnServer(const ServerInfo& server, const std::string& wait_error);
 
-  // The server's replication id for as long as it stays the primary. Empty: it has no replicas, so
-  // it is not checked.
+  // Sets the replication id that the server must still report after a write. Empty: the server has
+  // no replicas, so it is not checked.
   void ExpectSame(std::string repl_id) {
     owed_ = owed_ || (repl_id_.empty() && !repl_id.empty());  // for the writes in flight
     repl_id_ = std::move(repl_id);
@@ -69,6 +72,7 @@ class Acknowledgements {
 
  private:
   using Results = std::vector<std::pair<uint64_t, decltype(StoreReply::result)>>;
+  // Renewals whose WAIT has timed out. They count once enough replicas have reached `offset`.
   struct Unreplicated {
     int64_t offset;
     BootTime since;
@@ -93,7 +97,7 @@ class Acknowledgements {
   const Deliver deliver_;
   std::string repl_id_;
   bool hides_failover_ = false;
-  size_t reported_ = 0;  // replicas of a server that hides its failovers
+  size_t reported_ = 0;  // how many replicas a server that hides its failovers reports
   size_t most_reported_ = 0;
   bool replica_may_lag_ = false;
   size_t waits_in_flight_ = 0;
@@ -102,7 +106,7 @@ class Acknowledgements {
   BootTime counted_at_;
   std::string wait_error_;
   bool owed_ = false;  // there are writes that no WAIT or INFO covers yet
-  Results held_;
+  Results held_;       // the results that wait for confirmation
   std::deque<Unreplicated> unreplicated_;
 };
 

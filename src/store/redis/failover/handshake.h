@@ -1,7 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The first exchange on a connection: it identifies the server and refuses a replica, closes the
-// previous connection at the server, and loads the scripts.
+// The first exchange on a connection to Redis, which makes the connection safe to use for locks.
+//  * It identifies the server, and refuses a replica.
+//  * It has the server close this daemon's previous connection, so that no request from there takes
+//    effect later.
+//  * It loads the scripts.
+//
+// The server's ids name its incarnation: one lifetime of a primary's data, which a restart or a
+// promotion ends.
 #pragma once
 
 #include <cstdint>
@@ -21,8 +27,8 @@ class Handshake {
   // Called if the server is a usable primary. Otherwise the connection is broken with the reason.
   using Done = std::function<void()>;
 
-  // `connection` and `scripts` outlive it. The scripts of Scope::kRegistry are not loaded: the
-  // caller sends them as text.
+  // `connection` and `scripts` outlive it. The scripts that run once on each connection are not
+  // loaded: the caller sends them as text.
   Handshake(Connection* connection, ScriptSet* scripts, ScriptSet::Scope scope, LogFunction log);
 
   // On a new connection.
@@ -34,14 +40,14 @@ class Handshake {
   // previous such connection went to the same server process.
   bool MarkInUse();
 
-  // The arguments of hidden_loss.lua. All are empty unless the connection is new and the server
-  // hides an id.
+  // The arguments of hidden_loss.lua, which looks for signs of lost data on a server that hides its
+  // run id or replication id. All are empty unless the connection is new and goes to such a server.
   struct Evidence {
-    std::string same_for;  // ms for which it has been the same process
+    std::string same_for;  // ms for which the server has been the same process
     std::string replicas;  // how many it reports, if it hides its replication id
     std::string may_lag;   // kYes: Acknowledgements::replica_may_lag()
   };
-  // `away_for`: since this daemon last wrote there; nullopt if it never has.
+  // `away_for`: the time since this daemon last wrote to the server; nullopt if it never has.
   Evidence EvidenceOfLoss(std::optional<absl::Duration> away_for, bool replica_may_lag) const;
 
   const ServerInfo& server() const { return server_; }

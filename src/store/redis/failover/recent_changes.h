@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The recent writes that a promoted replica may lack and that the engine does not reclaim. A lost
-// release would keep its key locked for no holder. A lost sessionless lock would be granted again
-// while its holder relies on it. Recovery repeats both after a failover.
+// Remembers the recent writes that a promoted replica may lack and that the engine does not
+// reclaim: releases, and sessionless locks. A lost release would keep its key locked without a
+// holder. A lost sessionless lock would be granted again while its holder relies on it. So Recovery
+// (recovery.h) repeats both after a failover. The number of remembered writes is bounded.
 #pragma once
 
 #include <deque>
@@ -37,13 +38,15 @@ class RecentChanges {
   };
   struct ToRepeat {
     std::vector<Change> changes;  // in their order
-    // Until when there may be leases that are not among them.
+    // Until when sessionless locks may last that were dropped from memory, and so cannot be
+    // repeated.
     BootTime others_until;
   };
-  // Removes all changes, and returns those since `since`. The data has the earlier ones.
+  // Removes all changes, and returns those since `since`. The new primary has the earlier ones.
   ToRepeat Take(BootTime since, BootTime now);
 
  private:
+  // A sessionless lock.
   struct Lease {
     AcquireOp acquire;  // a reclaim if it was granted here; else only `hold` and `mode` are set
     BootTime end;
@@ -55,14 +58,14 @@ class RecentChanges {
   void Prune(BootTime newest);
 
   absl::Duration max_lease_;
-  std::deque<std::pair<HoldRef, BootTime>> ends_;
+  std::deque<std::pair<HoldRef, BootTime>> ends_;  // released holds, with the time of the release
   // By op id. An undo may have ended the hold of another daemon's attempt, whose id is not known.
   std::map<SharedText, std::pair<HoldRef, BootTime>> undos_;
   absl::flat_hash_map<std::string, Lease> leases_;  // by hold id
   bool restoring_ = false;
   size_t prune_at_ = 1024;
-  BootTime dropped_;        // the newest change of a lease that was dropped,
-  BootTime dropped_until_;  // and the last end of one
+  BootTime dropped_;        // the latest change among the leases that Prune() has dropped
+  BootTime dropped_until_;  // the latest end among them
 };
 
 }  // namespace holdfast::redis

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Tracks what this daemon must restore after data loss before it may report "reclaimed": the
-// engine's holds, and the recent changes that no engine repeats.
+// Tracks what this daemon must write back after Redis has lost data: the engine's holds, and the
+// recent changes that the store repeats by itself (recent_changes.h). The daemon may report
+// "reclaimed" only when all of that is restored or has expired, because the report lets the grace
+// period end early (recovery.h).
 #pragma once
 
 #include <cstdint>
@@ -20,14 +22,16 @@ inline constexpr uint64_t kFirstRepeatId = uint64_t{15} << 60;
 
 class ReclaimProgress {
  public:
-  // `last_id` is the last repeat id in use, shared by all users of one request path.
+  // `last_id` points to the last id that a repeat has used. All instances whose repeats take the
+  // same path share it, so that ids are unique.
   explicit ReclaimProgress(uint64_t* last_id) : last_id_(*last_id) {}
 
   // Starts over. Returns the requests that repeat `recent`.
   std::vector<StoreRequest> Begin(RecentChanges::ToRepeat recent);
   // Ignores ids of other instances and of earlier losses. Returns whether it was the last repeat.
   bool OnRepeated(uint64_t id, const Result& result);
-  // The engine has restored its holds, if `current`, except for some that end by `others_end`.
+  // The engine has restored its holds, except for some that end by `others_end`. `current` is false
+  // if the report is about an earlier data loss, and does not count then.
   void OnEngineDone(bool current, BootTime others_end);
   // The releases to repeat when the grace period is over: meanwhile another daemon may have
   // restored a hold that it granted, without knowing of its release.

@@ -1,8 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// This daemon's part in the failover protocol of one primary and its replicas
-// (docs/internals/store-internals.md, "Failover"). It keeps a key from getting two holders when the
-// server loses writes:
+// Keeps a key from getting two holders when a Redis primary loses writes in a restart, a flush or a
+// failover. This is the daemon's part of the protocol in docs/internals/store-internals.md,
+// "Failover". Its terms are:
+//  * An incarnation is one lifetime of a primary's data. A restart or a promotion begins a new one.
+//  * The marker is a value in the data that names the incarnation and the opening, which is the
+//    start time of the last grace period. So the marker changes whenever data may have been lost.
+//    To open the marker is to check and read it with open.lua, which may begin a grace period.
+//  * The registry lists the daemons that may hold locks, with one entry for each. A daemon that
+//    stops signs off there.
+//  * The replica list names the replicas that were seen recently, and so could be promoted. A reset
+//    of the list drops those that are missing.
+//
+// This class does three things:
 //
 //  * It compares the data's marker with the last one, and has the daemon's locks reclaimed if they
 //    differ. The scripts decide the grace period from the facts that it supplies.
@@ -48,17 +58,18 @@ class Recovery {
   // ---- Effects
   struct SetTimer {
     Timer timer;
-    std::optional<absl::Duration> after;  // nullopt stops it
-    bool aligned = false;                 // see BeatTimer
+    std::optional<absl::Duration> after;  // the delay; nullopt stops the timer
+    bool aligned = false;  // fire with the daemon's other periodic timers (BeatTimer)
   };
-  // Read how far the replicas are, and pass it to OnReplicas().
+  // Read the replicas' offsets with INFO, and pass the result to OnReplicas().
   struct ReadReplicas {};
   struct Warn {
     std::string text;
   };
   // Send registry.lua with Entry(), behind all earlier calls.
   struct WriteEntry {};
-  // Writes count only while the server has this replication id. It is empty without replicas.
+  // A write counts only if the server still has this replication id afterwards
+  // (acknowledgements.h). The id is empty if there are no replicas.
   struct ExpectReplicationId {
     std::string id;
   };
@@ -73,7 +84,8 @@ class Recovery {
   struct DataLost {
     std::string why;
   };
-  // Send these, and pass their results to OnRepeated().
+  // Send these requests, which restore recent changes (recent_changes.h), and pass their results to
+  // OnRepeated().
   struct Repeat {
     std::vector<StoreRequest> requests;
   };
@@ -85,8 +97,9 @@ class Recovery {
                               DataLost, Repeat, GraceChanged>;
   using Effects = std::vector<Effect>;
 
-  // `instance` is random. `no_grace` applies to the first OnOpened() only. `last_repeat_id` starts
-  // at kFirstRepeatId, and is shared by all machines whose repeats take the same path.
+  // `instance` is a random id of this daemon. `no_grace`: the operator vouches that no lock is in
+  // use; it applies to the first OnOpened() only. `last_repeat_id` starts at kFirstRepeatId, and is
+  // shared by all machines whose repeats take the same path.
   Recovery(absl::Duration max_lease, bool no_grace, uint64_t instance, uint64_t* last_repeat_id);
 
   // ---- Opening the marker (open.lua), after each handshake
@@ -95,21 +108,23 @@ class Recovery {
     std::string instance;  // its name in the registry: a random id, a colon, its max lease in ms
     bool no_grace;
     std::string last_marker;     // empty: it has never opened one
-    absl::Duration since_write;  // of its registry entry
-    // The greatest among the daemons. A grace period lasts that long even if the data has lost it.
+    absl::Duration since_write;  // since it last wrote its registry entry
+    // The greatest --max-lease among the daemons. A grace period lasts that long even if the data
+    // has lost the value.
     absl::Duration max_lease;
     absl::Duration holds_for;  // until the last lease ends that it has granted or renewed
     int64_t reset;  // its last reset of the replica list; data without it gets a full grace period
   };
   Facts FactsForOpen(BootTime now) const;
+  // The response of open.lua.
   struct Opened {
     std::string marker;
-    absl::Duration grace;  // what remains of it; 0: none
-    std::string why;       // of the grace period, or of there being none
-    bool early = false;    // it may end early
-    absl::Duration age;    // of the data: earlier writes are in it
+    absl::Duration grace;  // what remains of the grace period; 0: there is none
+    std::string why;       // the reason for the grace period, or for there being none
+    bool early = false;    // the grace period may end early
+    absl::Duration age;    // writes that are older than this are in the data
     std::string repl_id;
-    Standing::Entry entry;  // the script has written this daemon's
+    Standing::Entry entry;  // the result of writing this daemon's registry entry
     BootTime sent;
   };
   [[nodiscard]] Effects OnOpened(Opened opened, BootTime now);
@@ -121,12 +136,13 @@ class Recovery {
   [[nodiscard]] Effects OnEntryWritten(const Standing::Entry& entry, absl::Duration grace,
                                        bool early, BootTime sent, BootTime now);
   [[nodiscard]] Effects OnReplicas(const ServerInfo& server, BootTime now);
-  // Writes that no failover need wait for this daemon. No result may be delivered after it.
+  // Marks this daemon's entry as stopped, so that no failover waits for it. No result may be
+  // delivered to the engine after this.
   [[nodiscard]] Effects SignOff(BootTime now);
 
   // ---- Reclaiming, and the grace period
-  // `current`: the engine had received the last DataLost. Holds that it no longer serves may be in
-  // use for `unclaimed_for`.
+  // The engine has finished reclaiming. `current`: it had received the last DataLost by then. Holds
+  // that it no longer serves may be in use for `unclaimed_for`.
   [[nodiscard]] Effects OnReclaimed(bool current, absl::Duration unclaimed_for, BootTime now);
   [[nodiscard]] Effects OnRepeated(uint64_t id, const Result& result, BootTime now);
   // A script reports what remains of the server's grace period.
@@ -134,19 +150,20 @@ class Recovery {
   [[nodiscard]] Effects OnTimer(Timer timer, BootTime now);
 
   // ---- Requests
-  // Whether Refusal() applies to it.
+  // Whether Refusal() must be asked about this request.
   static bool MayRefuse(const StoreRequest& request) {
     return std::holds_alternative<AcquireOp>(request.op) ||
            std::holds_alternative<RenewOp>(request.op);
   }
-  // The response to an acquire or renewal that must not be sent now, because a replica that could
-  // be promoted may not know this daemon, or another daemon its max lease; otherwise nullopt.
+  // Returns the response to an acquire or renewal that must not be sent now; otherwise nullopt. The
+  // cause is that a replica that could be promoted may lack this daemon's entry, or that another
+  // daemon has not read its greater --max-lease yet.
   std::optional<Result> Refusal(const StoreRequest& request, BootTime now) const;
   bool AdmitsAcquires(BootTime now) const { return standing_.Counts(now); }
   // The server has carried out a request that was sent at `sent`.
   void NoteChange(const StoreRequest& request, BootTime sent, const Result& result);
 
-  // What every writing script carries.
+  // The marker that every writing script call must carry.
   const std::string& marker() const { return marker_; }
   // From Ready until the connection ends.
   bool ready() const { return ready_; }
@@ -183,15 +200,17 @@ class Recovery {
   BootTime next_write_ = BootTime::Infinite();  // besides the heartbeats
   bool heartbeat_runs_ = false;
   bool admitted_ = false;  // OnAdmitted() has run since grants were last refused
-  int64_t reset_ = 0;      // the last that this daemon has decided on under this marker; 0: none
-  std::optional<absl::Duration> signs_off_for_;  // how long its locks may outlast it
+  // The last reset of the replica list that it chose under this marker; 0: none.
+  int64_t reset_ = 0;
+  // Set by SignOff(): how long its locks may outlast it.
+  std::optional<absl::Duration> signs_off_for_;
 
   // What has to be reclaimed.
-  BootTime held_until_;  // by any grant or renewal
+  BootTime held_until_;  // the last end of a lease that this daemon has granted or renewed
   RecentChanges recent_changes_;
   ReclaimProgress reclaim_;
-  std::string reclaimed_marker_;  // under it everything is restored,
-  BootTime unrestored_until_;     // except for leases that end by then
+  std::string reclaimed_marker_;  // the marker under which everything has been restored
+  BootTime unrestored_until_;     // the last end of a lease that could not be restored
 
   // The grace period.
   BootTime server_grace_until_;

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Does the I/O of a Recovery on one connection: it runs the timers, writes the calls of open.lua
-// and registry.lua, and turns their responses into events. It decides nothing.
+// Does the I/O for Recovery, the state machine of the failover protocol (recovery.h, which defines
+// the terms used here). On one connection, it runs the machine's timers, calls open.lua and
+// registry.lua, and turns their responses into the machine's events. It decides nothing, so that
+// all decisions can be tested without a server.
 //
 // Everything happens on the loop's thread.
 #pragma once
@@ -35,7 +37,8 @@ class RecoveryDriver {
     LogFunction log;
   };
 
-  // `apply` gets the effects that depend on the topology: all but SetTimer, ReadReplicas and Warn.
+  // `apply` gets the effects that a single primary and a cluster's shard carry out differently: all
+  // but SetTimer, ReadReplicas and Warn.
   RecoveryDriver(Parts parts, uv_loop_t* loop, std::function<void(Recovery::Effect&)> apply);
 
   // Takes the result of any event of the machine.
@@ -43,7 +46,7 @@ class RecoveryDriver {
 
   // Facts for open.lua that other parts of the store collect.
   struct Observed {
-    int64_t token = 0;  // the greatest that was granted; no later one will be smaller
+    int64_t token = 0;  // the greatest fencing token that was granted; no later one will be smaller
     std::optional<int64_t> epoch = std::nullopt;  // the sentinels' configuration epoch
     bool replica_may_lag = false;                 // as in Acknowledgements
   };
@@ -52,10 +55,10 @@ class RecoveryDriver {
   void Open(const Observed& observed, std::function<void(const redisReply&)> done);
   // Signs off, and stops the timers.
   void Stop();
-  // Ends the grace period on an operator's word.
+  // Ends the grace period, because an operator has vouched that no lost lock is in use.
   void EndGrace();
 
-  // Write and read a Script::kRegistry call.
+  // These encode a call of registry.lua, and read its response.
   void EncodeEntry(absl::string_view head, absl::string_view script, RespWriter* out) const;
   Pipeline::Verdict OnEntryWritten(const redisReply& reply, BootTime sent);
 

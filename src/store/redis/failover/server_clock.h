@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The server's wall clock as its responses show it. Jumps are logged.
+// Estimates a Redis server's wall clock from the times in its responses, so that the daemon can
+// compute deadlines for it. Jumps of that clock are logged, because they shorten or prolong leases
+// (clock_watch.h).
 #pragma once
 
 #include <cstdint>

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Links a script with its modules, because Redis has no `require`. Runs at build time only.
+// Combines a Lua script and the modules that it requires into one text, because Redis has no
+// `require`. It runs at build time only.
 #pragma once
 
 #include <map>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Reads a Lua 5.1 file as far as linking needs it: its tokens, its top-level statements, and which
-// declaration each variable refers to.
+// Parses a Lua 5.1 file as far as the script linker (linker.h) needs it: its tokens, its top-level
+// statements, and which declaration each variable refers to.
 #pragma once
 
 #include <cstddef>

@@ -44,16 +44,17 @@ class Connection final : private AsyncSocket::Listener, private Reconnector::Lin
 
   struct Options {
     RedisUrl url;
-    // Finds a server that can move; null: it is at `url`. It is called before each attempt and each
-    // probe, and responds once, now or later. A response for an attempt that has ended is ignored.
+    // Finds a server whose address can change; null: the server is at `url`. It is called before
+    // each attempt and each probe, and must call Found once, now or later. A result for an attempt
+    // that has ended is ignored. `turn` selects among several candidates (src/store/reconnector.h).
     std::function<void(size_t turn, Found)> find;
-    // It is a sentinel, which has no databases.
+    // The server is a sentinel, which has no databases.
     bool is_sentinel = false;
     // The connection counts as broken after this long without any reply while one is due.
     absl::Duration reply_timeout = absl::Seconds(2);
-    absl::Duration max_pause = absl::Seconds(2);
-    std::function<uint64_t()> random;  // for the jitter
-    LogFunction log;                   // may be null
+    absl::Duration max_pause = absl::Seconds(2);  // the longest backoff between attempts
+    std::function<uint64_t()> random;             // for the jitter
+    LogFunction log;                              // may be null
   };
 
   class Owner {
@@ -102,7 +103,8 @@ class Connection final : private AsyncSocket::Listener, private Reconnector::Lin
 
   // Closes this connection and tries again, also if the server turns out to be unusable.
   void Break(std::string why) { socket_->Close(std::move(why)); }
-  // For a server that is known to have a successor, so that it gets no time to be slow.
+  // Breaks the connection if a reply is overdue. It is for a server that is known to have been
+  // replaced, and so is not worth the whole timeout.
   void BreakIfOverdue() {
     if (reconnector_.overdue()) Break("the server does not respond, and has been replaced");
   }
@@ -138,6 +140,7 @@ class Connection final : private AsyncSocket::Listener, private Reconnector::Lin
   void Authenticate(const RedisUrl& login, std::function<void(const redisReply*)> fn);
   void CheckLoginFiles();
   void Ended(const std::string& why);
+  // Expect() records that one more reply is due, and Arrived() that one has come.
   void Expect();
   void Arrived();
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What INFO says about the server behind a connection.
+// Parses what INFO says about the server behind a connection. The failover protocol uses its ids to
+// notice a restart or a promotion, and its replicas' offsets to know which writes they have.
 #pragma once
 
 #include <cstdint>
@@ -18,11 +19,11 @@ inline constexpr absl::string_view kPrimaryRole = "master";
 struct ServerInfo {
   struct Replica {
     std::string address;  // with the port, as its primary lists it
-    int64_t offset = 0;   // that it last acknowledged
+    int64_t offset = 0;   // the replication offset that it last acknowledged
   };
 
   std::string run_id;   // of this run of the process; empty: the server hides it
-  std::string repl_id;  // of its data's history
+  std::string repl_id;  // the replication id, which names the history of its data
   std::string role;     // "master" or "slave"
   // Its last promotion: the replication id and the offset that it had as a replica. They are zeros
   // and -1 if it was never promoted, or has forgotten that for lack of replicas.
@@ -31,18 +32,19 @@ struct ServerInfo {
   bool in_cluster = false;
   int major_version = 0;
   int word_bits = 64;
-  int64_t offset = 0;  // of the end of its data
+  int64_t offset = 0;  // the replication offset of the end of its data
   std::vector<Replica> replicas;
   size_t connected_replicas = 0;  // a proxy may count them without listing them
   std::optional<absl::Duration> uptime;
 
-  // Identifies one lifetime of a primary's data. A restart, a promotion or a flush begins a new
-  // one, unless the server hides its ids.
+  // Identifies one lifetime of a primary's data. A restart or a promotion begins a new one, unless
+  // the server hides its ids.
   std::string Incarnation() const;
   // The same for a cluster's node. It does not change when a first replica attaches, although the
   // replication id does.
   std::string NodeIncarnation() const;
-  // If so, its restarts and failovers leave its incarnation as it is.
+  // Whether a proxy hides the run id or the replication id. A restart or a failover may then leave
+  // the incarnation unchanged.
   bool hides_an_id() const { return run_id.empty() || repl_id.empty(); }
   bool was_promoted() const { return former_offset != "-1"; }
 };

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Carries store requests to one Redis primary and their results back. It connects the parts that
-// every topology needs. Markers and grace periods differ, and belong to its Host: RedisStore for a
-// standalone primary, ClusterNode in a cluster.
+// Carries store requests to one Redis primary, and their results back. It owns and connects the
+// parts that every topology needs: the connection, batching, scripts, subscriptions and watches.
+//
+// Protection against lost data differs between topologies, so it is left to a Host: RedisStore for
+// a standalone primary, ClusterNode in a cluster. The host decides grace periods, and supplies the
+// marker, the stored value by which each script detects a loss (failover/recovery.h).
 //
 // Everything happens on the loop's thread.
 #pragma once
@@ -31,15 +34,16 @@ class Node final : private Connection::Owner, private Pipeline::Host {
   class Host {
    public:
     virtual ~Host() = default;
-    // A handshake has found a primary. Calls SetUp() or breaks the connection, now or later, and
-    // calls `done` once the server has responded.
+    // A handshake has found a primary. The host checks it for lost data, and then calls SetUp() or
+    // breaks the connection, now or later. It calls `done` once the server has responded.
     virtual void Open(const std::function<void()>& done) = 0;
     // The connection has ended. Calls that the host still keeps go to Node::OnLost().
     virtual void OnDown() = 0;
 
     // The result of a request that must not be sent now, or nullopt.
     virtual std::optional<Result> Refusal(const StoreRequest& request) = 0;
-    // The three stages of a script call. They end in Node::Transmit(), EncodeWith() and Read().
+    // The three stages of a script call, at which the host can step in. It completes them with
+    // Node::Transmit(), Node::EncodeWith() and Node::Read().
     virtual void Send(std::unique_ptr<Command> command) = 0;
     virtual void Encode(const Command& command, absl::string_view head, absl::string_view script,
                         RespWriter* out) = 0;
@@ -51,9 +55,10 @@ class Node final : private Connection::Owner, private Pipeline::Host {
     // The server has carried out a request that was sent at `sent`.
     virtual void NoteChange(const StoreRequest& request, BootTime sent, const Result& result) = 0;
     virtual void OnReclaimed(const ReclaimedOp& /*op*/) {}
-    // The result of a repeat (kFirstRepeatId). Returns false to pass it to the listener.
+    // The result of a write that the store itself has repeated after a data loss (kFirstRepeatId).
+    // Returns false to pass the result to the listener.
     virtual bool OnRepeated(uint64_t /*id*/, const Result& /*result*/) { return false; }
-    // See WatchFeed::Tap.
+    // Sees each watch event before the listener does.
     virtual void OnWatchEvent(const HeardNews& /*heard*/) {}
     // Whether the key belongs to this server.
     virtual bool Serves(const KeyName& /*name*/) { return true; }
@@ -74,7 +79,7 @@ class Node final : private Connection::Owner, private Pipeline::Host {
   // Requests may be sent from now on. Emits kUp unless the node was up.
   void SetUp();
   bool up() const { return up_; }
-  // Sends requests at once, past the backlog.
+  // Sends requests at once, ahead of those that wait in the batcher's backlog.
   void SendNow(std::vector<StoreRequest> requests);
   // Writes what was sent, after the other timers that are due now. Heartbeats thus share a write.
   void WriteSoon() { write_timer_.Start(absl::ZeroDuration()); }
@@ -83,7 +88,7 @@ class Node final : private Connection::Owner, private Pipeline::Host {
                   absl::string_view head, absl::string_view script, RespWriter* out);
   Pipeline::Verdict Read(std::unique_ptr<Command> command, const redisReply& reply);
   void OnLost(std::unique_ptr<Command> command, bool maybe_applied) override;
-  // Refuses the grants and renewals that still wait for confirmation.
+  // Refuses the grants and renewals that still wait for confirmation (failover/acknowledgements.h).
   void RefuseUnconfirmed(const std::string& why);
 
   const LogFunction& log() const { return log_; }
@@ -121,7 +126,8 @@ class Node final : private Connection::Owner, private Pipeline::Host {
   Pipeline::Verdict OnApplied(std::unique_ptr<Command> command, const redisReply& reply);
   Pipeline::Verdict OnRenewed(std::unique_ptr<Command> command, const redisReply& reply);
   Pipeline::Verdict OnForced(std::unique_ptr<Command> command, const redisReply& reply);
-  // Whether a script found the data of another incarnation. If so, its grace period is reported.
+  // Whether a script found a marker other than the expected one. If so, the grace period that it
+  // began is reported.
   bool MetNewIncarnation(const Outcome& outcome);
   Pipeline::Verdict RetryAfterNewIncarnation(std::unique_ptr<Command> command,
                                              absl::Duration grace);

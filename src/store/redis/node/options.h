@@ -25,7 +25,7 @@ struct RedisStoreOptions {
   // How many replicas must have a grant or a renewal before it counts; 0: none.
   size_t acked_replicas = 0;
   std::string daemon_id;  // for the log
-  // For the jitter of reconnects, and for the daemon's name in the registry.
+  // For the jitter of reconnects, and for the id under which this daemon registers at the server.
   std::function<uint64_t()> random;
   const Clock* clock = nullptr;  // outlives the store
   redis::LogFunction log;        // may be empty

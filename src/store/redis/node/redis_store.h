@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The store for one Redis primary, addressed directly or found through Sentinel: a Node with one
-// marker for all keys, and failover recovery.
+// The Store for one Redis primary, addressed directly or found through Sentinel. Node (node.h)
+// carries the requests, and Recovery (failover/recovery.h) keeps locks exclusive if the server
+// loses data. This class connects the two: it reports the server's responses to Recovery, and
+// carries out the effects that Recovery returns.
 #pragma once
 
 #include <memory>

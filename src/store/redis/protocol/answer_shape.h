@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Validates a row of a script's response: the number of its cells, and the type and range of each.
+// Validates a row of a Lua script's response. A row is a Redis array, and its cells are the array's
+// elements (answer_words.h). The check covers the number of cells, and the type and range of each.
 // An invalid row is rejected as a whole, because a missing cell must not be read as 0.
 #pragma once
 

@@ -1,7 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The scripts' responses: their codes, and the cells of each kind of row. scripting/words.cc has
-// the names by which the scripts know them.
+// The format of the Lua scripts' responses. The result of one request is a row: a Redis array whose
+// elements are called cells. This file has the codes that identify the kinds of row, and the
+// position of each cell. scripting/words.cc gives the scripts the same constants, so that both
+// sides use one definition.
+//
+// The rows from opened_slot_row on belong to the failover protocol. failover/recovery.h defines its
+// terms: marker, incarnation, registry and replica list.
 #pragma once
 
 #include <cstddef>
@@ -15,14 +20,14 @@ namespace holdfast::redis {
 // acquire, a positive number alone is instead the token of a fresh grant.
 namespace answer {
 enum Code : int64_t {
-  kDone = 1,            // of a call: its requests' rows follow
+  kDone = 1,            // of a whole call: the rows of its requests follow
   kGranted = 2,         // granted_row
   kBusy = 3,            // busy_row
   kReentryRefused = 4,  // the owner holds the key, and the request forbids reentry
   kReleased = 5,        // released_row; alone: the key is free at once
   kHoldGone = 6,        // gone_row; alone: the key is not held
   kRenewed = 7,         // renewed_row
-  kNewIncarnation = 8,  // of a call: new_incarnation_row, and nothing was done
+  kNewIncarnation = 8,  // new_incarnation_row: the marker differs, so the call did nothing
   kInGrace = 9,         // in_grace_row
   kNoLock = 10,         // the key's value is not a lock
   kHoldIdInUse = 11,    // another owner has a hold with that id
@@ -34,7 +39,7 @@ enum Code : int64_t {
   // mode_refused_row. Another owner's incompatible hold gives kBusy.
   kModeRefused = 16,
   kTooManyHolds = 17,                // the key's number of holds is at its limit
-  kFreshlyGrantedBesideOthers = 18,  // fresh_row: another daemon is first in the queue
+  kFreshlyGrantedBesideOthers = 18,  // fresh_row: granted; another daemon is first in the queue
   kDoneAndWatched = 19,              // kDone, and a key of the call is watched
   kRefused = 20,                     // refused_row
   kDoneBesideWatchers = 21,          // kDone, and only other keys are watched
@@ -80,9 +85,9 @@ enum Cell : size_t {
   kHoldCount,    // the count of this hold
   kLeaseLeft,    // ms
   kMaxHoldLeft,  // ms; -1: none
-  kReplayed,     // it was done before
+  kReplayed,     // the request was carried out before
   kMode,
-  kMoreFit,      // others may join
+  kMoreFit,      // further owners may join the key's holders
   kOthersFirst,  // another daemon is first in the queue
   kRevoked,      // a LossReason, or 0
   kHeldFor,      // ms
@@ -93,8 +98,8 @@ inline constexpr absl::string_view kShape = "nksnnttbmbbnt";
 
 namespace busy_row {
 enum Cell : size_t {
-  kFreeIn = 1,  // ms, without a release; -1: unknown
-  kHolders,     // some of them, holder_row
+  kFreeIn = 1,  // ms until the key is free without a release; -1: unknown
+  kHolders,     // some of the holders, each as a holder_row
   kMode,
   kHandedTo,  // the daemon whose waiter is to claim the key; empty: none
   kCells
@@ -116,10 +121,10 @@ namespace released_row {
 enum Cell : size_t {
   kOwnerCount = 1,  // the count that the owner has left
   kHoldCount,
-  kFreed,
-  kKeptFor,    // ms
+  kFreed,      // the key, or a permit of it, can be granted now
+  kKeptFor,    // ms for which the key stays blocked without a holder
   kHandedTo,   // as busy_row's
-  kUnchanged,  // it was done before, or there is nothing to undo
+  kUnchanged,  // the release was done before, or there is nothing to undo
   kCells
 };
 inline constexpr absl::string_view kShape = "nnnbtsb";
@@ -135,13 +140,14 @@ enum Cell : size_t { kLeaseLeft = 1, kMaxHoldLeft, kCells };  // ms; -1: none
 inline constexpr absl::string_view kShape = "ntt";
 }  // namespace renewed_row
 
-// The cells that renew_batch.lua returns for each lock, in one flat list. A lock that was renewed
-// by its known record has none.
+// The cells that renew_batch.lua returns for each lock, in one flat list. A lock has none if the
+// daemon's copy of its record (known_records.h) was correct.
 namespace renewal_cell {
 enum Cell : size_t {
-  kWhich,  // counted from 0
+  kWhich,  // the position of the renewal in the call, counted from 0
   kRow,    // three cells of a row: renewed_row, gone_row, refused_row, or a code and two 0
-  // For a hold that ends with its key, these let the daemon know its record. Otherwise they are 0.
+  // If the hold ends when its key expires, these cells let the daemon copy its record. Otherwise
+  // they are 0.
   kGranted = 4,
   kLease,   // as in the record
   kFields,  // how many the lock has
@@ -156,8 +162,8 @@ inline constexpr absl::string_view kShape = "nsb";
 
 namespace forced_row {
 enum Cell : size_t {
-  kCount = 1,
-  kOverIn,  // ms; -1: never
+  kCount = 1,  // how many holds were affected
+  kOverIn,     // ms until they have ended; -1: never
   kHolders,
   kMode,
   kMore,  // the hold after which to continue; empty: done
@@ -169,13 +175,13 @@ inline constexpr absl::string_view kShape = "nntams";
 namespace report_row {
 enum Cell : size_t {
   kToken = 1,
-  kKeptFor,  // ms
+  kKeptFor,  // ms for which minimum holds and release delays block the key
   kHolders,
   kMode,
   kLimit,
-  kHolds,  // how many there are
-  kMore,   // the holder after which to continue; empty: done
-  kKeptPermits,
+  kHolds,        // how many there are
+  kMore,         // the holder after which to continue; empty: done
+  kKeptPermits,  // permits of ended holds that still count towards the limit
   kCells,
   kQueue = kCells,  // the wait queue's entries; not in a listing
   kCellsWithLine
@@ -193,7 +199,7 @@ enum Cell : size_t {
   kNote,
   kHeldFor,       // ms; -1: unknown
   kExpiresIn,     // ms; -1: never
-  kForeign,       // a program that uses the layout directly
+  kForeign,       // the holder is another program that writes such a hash itself
   kToken,         // the number of a permit, or 0
   kMaxHoldLeft,   // ms; -1: none
   kMinHoldLeft,   // ms
@@ -205,7 +211,7 @@ inline constexpr absl::string_view kShape = "sssnsttbkttt";
 
 namespace opened_slot_row {  // of open_slot.lua
 enum Cell : size_t {
-  kGrace = 1,
+  kGrace = 1,  // ms that remain of the grace period
   kNow,
   kWhy,
   kMarker,
@@ -221,22 +227,22 @@ enum Cell : size_t {
   kNow,
   kWhy,
   kMarker,
-  kEarly,       // the grace may end early
-  kUpToDate,    // the daemon's entry was there, and as new as the data
+  kEarly,       // the grace period may end early
+  kUpToDate,    // the daemon's registry entry was there, and as new as the data
   kAge,         // ms since replicas were last listed: the data's age
   kBlind,       // ms for which unlisted replicas may have recent data
   kReplicas,    // those that were listed lately, before this call
-  kMaxLease,    // ms: the greatest among the daemons
-  kAnnouncing,  // ms until the other daemons have read that of this one
-  kKnownLease,  // ms: the greatest that all of them know until then
-  kConnected,   // replicas
-  kResets,      // of the replica list, so far
+  kMaxLease,    // ms: the greatest --max-lease among the daemons
+  kAnnouncing,  // ms until the other daemons have read this daemon's greater --max-lease
+  kKnownLease,  // ms: the greatest --max-lease that all daemons know until then
+  kConnected,   // how many replicas are connected
+  kResets,      // how often the replica list has been reset
   kCells
 };
 inline constexpr absl::string_view kShape = "nttssbbttatttnn";
 }  // namespace opened_row
 
-namespace registry_row {
+namespace registry_row {  // of registry.lua; most cells are as in opened_row
 enum Cell : size_t {
   kNow = 1,
   kGrace,
@@ -246,7 +252,7 @@ enum Cell : size_t {
   kMaxLease,
   kConnected,
   kResets,
-  kResetWanted,
+  kResetWanted,  // the number of the reset that some daemon waits for
   kCells
 };
 inline constexpr absl::string_view kShape = "nttbtatnnn";
@@ -256,7 +262,7 @@ namespace met_row {  // of meet.lua
 enum Cell : size_t {
   kIntactFor = 1,  // ms in which the server has lost no data
   kLosses,         // its flush statistics (losses.lua)
-  kMaxLease,       // ms: the greatest among the daemons
+  kMaxLease,       // ms: the greatest --max-lease among the daemons
   kUnregistered,   // a daemon of a release without shard registries may be running
   kDoubt,          // why a server that hides an id may have lost data just now; or empty
   kCells

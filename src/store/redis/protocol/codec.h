@@ -1,7 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Encodes store requests as script calls, and decodes the scripts' responses into results. It is
-// pure: no connection, no clock.
+// Encodes store requests as calls of the Lua scripts, and decodes the scripts' responses into
+// results. It uses no connection and no clock. request_words.h defines the arguments, and
+// answer_words.h the rows of a response and their cells.
+//
+// Every call that writes carries the marker that the daemon expects. The marker is a stored value
+// that changes when the server may have lost data (failover/recovery.h). A known record is the
+// daemon's copy of a hold's record, which makes a renewal cheaper (known_records.h).
 #pragma once
 
 #include <cstdint>
@@ -40,34 +45,38 @@ inline size_t LookArgs(size_t names, bool one) {
   return CallArgs(names, one ? inspect_arg::kEnd : inspect_arg::kEndOfList);
 }
 
-// Rounded up.
+// Converts to milliseconds, rounded up.
 int64_t Millis(absl::Duration d);
 
 // The epoch and session, as a hold's record has them.
 std::string WhoOf(const HoldRef& hold);
 
-// What calm() in fast.lua expects. In a cluster that is the marker. Otherwise it is the value of
-// state_field::kCalm: the marker with its incarnation shortened, because it is read so often. The
-// opening, a time in us, is nearly unique by itself.
+// The value that calm() in fast.lua compares with the stored state before a request may take the
+// fast path. In a cluster the value is the marker. Otherwise it is that of state_field::kCalm: the
+// marker with the server's ids shortened, because it is read so often. The rest of the marker, a
+// time in microseconds, is nearly unique by itself.
 std::string CalmOf(absl::string_view marker, const KeyLayout& layout);
 
-// Whether apply.lua carries it out: acquires, releases and changes to wait queues.
+// Whether apply.lua carries out the request. It handles acquires, releases and changes to wait
+// queues.
 bool IsApplied(const StoreRequest& request);
 
 // Whether the fast path serves such a request, provided that its key is uncontended.
 bool FitsFastPath(const StoreRequest& request);
 
-// The record that the grant of a free key writes, if the hold can end with its key; otherwise an
-// empty one. `granted`: the time of the grant, in ms by the server's clock.
+// The record that the grant of a free key writes, if the hold qualifies for a known record;
+// otherwise an empty one. `granted`: the time of the grant, in ms by the server's clock.
 KnownRecord RecordOfGrant(const AcquireOp& op, int64_t granted);
 
 // `requests` are carried out in order, atomically. `instance` names the daemon in wait queues.
 void EncodeApply(absl::Span<const StoreRequest> requests, const std::string& marker,
                  const std::string& instance, const KeyLayout& layout, StringPacker* packer,
                  RespWriter* out);
+// The heartbeat of a daemon that has entries in wait queues.
 void EncodeBeat(const std::string& marker, const std::string& instance, const KeyLayout& layout,
                 RespWriter* out);
-// See registry_arg.
+// The arguments of registry.lua, which writes this daemon's entry in the list of daemons that may
+// hold locks. registry_arg in request_words.h explains them.
 struct RegistryCall {
   std::string instance;
   bool reclaimed = false;
@@ -77,14 +86,16 @@ struct RegistryCall {
 };
 void EncodeRegistry(const std::string& marker, const RegistryCall& call, const KeyLayout& layout,
                     RespWriter* out);
+// `after`: the hold after which a force-release of many holds continues; empty at first.
 void EncodeForce(const ForceOp& op, const std::string& after, const std::string& marker,
                  const KeyLayout& layout, RespWriter* out);
-// Announces for limits::kWatchSpan that this daemon watches.
+// Records at the server, for limits::kWatchSpan, that this daemon has a watch.
 void EncodeWatch(const std::string& marker, const KeyLayout& layout, RespWriter* out);
 struct Renewal {
   const RenewOp* op = nullptr;
   KnownRecord known;  // empty if it is unknown or cannot be used
 };
+// Reused buffers for the two packed arguments of a renewal call (renew_arg).
 struct RenewalPackers {
   StringPacker ops;
   StringPacker rest;
@@ -95,7 +106,8 @@ void EncodeRenew(absl::Span<const Renewal> renewals, int64_t from, const std::st
                  const KeyLayout& layout, RenewalPackers* packers, RespWriter* out);
 // The deadline of a renewal that uses a known record.
 int64_t DeadlineOf(const RenewOp& op, int64_t from);
-// `after`: for a single key, the holder after which to continue; null for a listing.
+// A call of inspect.lua. `after`: for a single key, the holder after which to continue; null for a
+// listing.
 void EncodeLook(absl::Span<const KeyName> names, size_t max_holders, const std::string* after,
                 const KeyLayout& layout, RespWriter* out);
 
@@ -105,13 +117,14 @@ void EncodeLook(absl::Span<const KeyName> names, size_t max_holders, const std::
 struct Outcome {
   enum class Kind {
     kDone,
-    // The script found another incarnation's data, opened a grace period and did nothing else.
+    // The script found a marker other than the expected one. It began a grace period and did
+    // nothing else.
     kNewIncarnation,
     kMalformed,
   };
   Kind kind = Kind::kMalformed;
-  int64_t now_ms = 0;  // the server's clock, since 1970
-  absl::Duration grace;
+  int64_t now_ms = 0;         // the server's clock, since 1970
+  absl::Duration grace;       // kNewIncarnation: what remains of the grace period
   bool watched = false;       // some daemon watches
   bool keys_watched = false;  // a key of this call is watched; only from apply.lua
   // kDone: the row of each request.
@@ -136,7 +149,7 @@ Result DecodeForce(const redisReply& reply, std::string* more = nullptr);
 // The response to a call of renewals.
 struct RenewOutcome {
   Outcome call;      // without rows
-  int64_t from = 0;  // as the call had it
+  int64_t from = 0;  // the predicted server time that was passed to EncodeRenew()
   // Each renewal's cells (renewal_cell); none if it was renewed by its known record.
   std::vector<absl::Span<redisReply* const>> renewals;
 };
@@ -146,7 +159,7 @@ Result DecodeRenewal(absl::Span<redisReply* const> row);
 inline absl::Span<redisReply* const> RowOfRenewal(absl::Span<redisReply* const> cells) {
   return cells.subspan(renewal_cell::kRow, renewed_row::kCells);
 }
-// The hold's record, from the other cells and the result.
+// The known record of a hold that was just renewed, from the renewal's cells and its result.
 KnownRecord DecodeRecord(absl::Span<redisReply* const> cells, const Result& result, int64_t now_ms);
 // The result of a renewal that was done by its known record.
 Renewed RenewedAsKnown(const RenewOp& op, int64_t from, int64_t now_ms, const KnownRecord& record);
@@ -172,6 +185,7 @@ bool SaysSoBeforeAll(absl::string_view message);
 // connection may succeed.
 StoreFailure Refusal(absl::string_view message, bool maybe_applied);
 
+// The permanent failure for a key whose data is not a lock.
 StoreFailure NoLock();
 // For a response of an unknown kind or shape: kOther, maybe applied. The caller logs it.
 StoreFailure Unexpected(const redisReply& reply);

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Every key, field and channel that the store uses in Redis. scripting/words.cc has the names by
-// which the scripts know the constants below.
+// Defines every key, field and channel that the store uses in Redis, which makes this file the
+// specification of the stored format. scripting/words.cc has the names by which the scripts know
+// the constants below. failover/recovery.h defines the terms of the failover protocol: marker,
+// opening, incarnation, registry and replica list.
 //   <prefix><namespace>:<key>        a hash: the lock (see `field`)
 //   <prefix>#ends:<namespace>:<key>  a sorted set: the index of a key with many holds. #h<hold id>
 //                                    is scored by its deadline. Each owner, and each #k<hold id>,
@@ -144,8 +146,9 @@ inline constexpr absl::string_view kPermit = "p";
 
 namespace state_field {
 inline constexpr absl::string_view kFormat = "format";  // the version of this layout
-// The marker: the server's run id and replication id as of the last writer, and the start time of
-// the last grace period. The time shows a flush that another daemon has noticed first.
+// Together these two are the marker, by which scripts detect lost data. The incarnation is the
+// server's run id and replication id as of the last writer. The opening is the start time of the
+// last grace period, which shows a flush that another daemon has noticed first.
 inline constexpr absl::string_view kIncarnation = "inc";
 inline constexpr absl::string_view kOpening = "opening";
 inline constexpr absl::string_view kGrace = "grace";  // until when nothing is granted
@@ -181,7 +184,8 @@ inline constexpr absl::string_view kReplicas = "replicas";
 }  // namespace state_field
 
 namespace replicas_field {
-inline constexpr absl::string_view kOpening = "opening";  // the one that this list belongs to
+// The state's opening that this list belongs to.
+inline constexpr absl::string_view kOpening = "opening";
 // Until when unlisted replicas may have recent data.
 inline constexpr absl::string_view kBlind = "blind";
 // When replicas were last listed before that opening.
@@ -189,7 +193,7 @@ inline constexpr absl::string_view kDated = "dated";
 // The replication id of the primary that listed them.
 inline constexpr absl::string_view kOf = "of";
 }  // namespace replicas_field
-// Of the record of a cluster's node, beside kIncarnation.
+// The fields of #node, the record of a cluster's node. It also has state_field::kIncarnation.
 namespace node_field {
 inline constexpr absl::string_view kSince = "since";  // nothing was lost since then
 // The server's flush statistics at that time.
@@ -200,6 +204,7 @@ inline constexpr absl::string_view kMaxLeaseUntil = "max_lease_until";
 // recognized because it writes kSince without a leading zero.
 inline constexpr absl::string_view kUnregisteredUntil = "unregistered_until";
 }  // namespace node_field
+// The fields that #shard has besides those of state_field (cluster/shard.h).
 namespace shard_field {
 inline constexpr absl::string_view kSlots = "slots";  // a digest of the shard's slots
 // Until then the registry proves nothing, because slots have moved or were flushed.
@@ -213,6 +218,7 @@ namespace daemon_entry {
 inline constexpr absl::string_view kSignedOff = "stopped";
 }  // namespace daemon_entry
 
+// Builds the names of keys and channels for one prefix, and parses the keys of locks.
 class KeyLayout {
  public:
   // `node`: the server's id in a cluster; otherwise empty.
@@ -224,8 +230,8 @@ class KeyLayout {
   KeyLayout OfShard(int anchor) const;
   // kNoSlot outside a cluster.
   int SlotOf(const KeyName& name) const;
-  // One script call can access only one slot. These sort names by slot, and count those that share
-  // the first one's.
+  // One script call can access only one slot. SortBySlot() groups names by slot, and InOneSlot()
+  // counts the leading names that are in the slot of the first.
   void SortBySlot(std::vector<KeyName>& names) const;
   size_t InOneSlot(absl::Span<const KeyName> names) const;
 
@@ -250,11 +256,13 @@ class KeyLayout {
              prefix_.empty() ? ":" : "");
     out->Arg(static_cast<int64_t>(prefix_.size() + 1));
   }
+  // The channel that announces the key's releases (#free).
   std::string Channel(const KeyName& name) const;
   std::string ForcedChannel() const;
   std::string WatchChannel() const;
   // The name of a lock's key in any namespace; nullopt if it is not a lock's key.
   std::optional<KeyName> NameOf(absl::string_view lock_key) const;
+  // The key of the wait queue.
   std::string LineKey(const KeyName& name) const;
   std::string AliveKey() const;
   std::string DaemonsKey() const;

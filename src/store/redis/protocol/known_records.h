@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The daemon's copy of a hold's record, for holds that end with their key (lease_mark). With it, a
-// renewal only compares the record and moves the key's expiry. That applies only to a key's sole
-// hold, with one count and no minimum hold or release delay.
+// Makes renewals cheaper. A known record is the daemon's copy of a hold's record in Redis. With the
+// copy, the renewal script only compares the record and moves the key's expiry, and rewrites
+// nothing. If the copy is stale, the comparison fails and the renewal takes the general path.
+//
+// That works only for a hold that ends when its key expires (lease_mark in key_layout.h): a key's
+// sole hold, with one count and no minimum hold or release delay.
 #pragma once
 
 #include <cstddef>
@@ -16,23 +19,24 @@
 
 namespace holdfast::redis {
 
-// How far the server's clock may be from its prediction for a renewal to use a deadline that was
-// computed here. The engine never gets more than the lease that it asked for.
+// The daemon computes the deadline of such a renewal from its prediction of the server's clock. The
+// script uses that deadline only if the prediction is off by no more than this. The engine never
+// gets more than the lease that it asked for.
 inline constexpr absl::Duration kClockTolerance = absl::Milliseconds(200);
 
 // Shorter leases have no known record, because kClockTolerance would be too large a part of them.
 inline constexpr absl::Duration kLeastKnownLease = absl::Seconds(10);
 
-// Such a record is valid for this many leases. A daemon that does not know these records reads that
-// as the lease.
+// A known record needs no rewrite for this many leases. A daemon of an older release reads that
+// whole time as the lease.
 inline constexpr int kLeasesAhead = 20;
 
 // Times are ms by the server's clock.
 struct KnownRecord {
-  int64_t granted = 0;    // 0: nothing is known
+  int64_t granted = 0;    // the time of the grant; 0: nothing is known
   uint32_t lease = 0;     // from the grant until the record has to be rewritten
   uint32_t max_hold = 0;  // 0: none
-  uint16_t fields = 0;    // how many its lock has
+  uint16_t fields = 0;    // how many fields the lock's hash has
 
   // From the values that a script has written; empty if they do not fit.
   static KnownRecord Of(int64_t granted, int64_t lease, int64_t max_hold_end, int64_t fields);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The format in which watch events are published. scripts/lib/events.lua writes it too.
+// The format in which watch events ("news" in these names) are published on Redis channels.
+// scripts/lib/events.lua writes the same format.
 #pragma once
 
 #include <optional>
@@ -21,6 +22,7 @@ inline constexpr absl::string_view kUndone = "U";
 inline constexpr absl::string_view kWaiting = "W";
 }  // namespace news_kind
 
+// A watch event as it was received.
 struct HeardNews {
   KeyNews news;
   bool key_was_free = false;  // kGranted: no earlier hold of the key remains

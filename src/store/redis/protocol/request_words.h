@@ -1,7 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The scripts' inputs: the positions of keys and arguments, and the codes of operations.
-// scripting/words.cc has the names by which the scripts know them.
+// The inputs of the Lua scripts: the positions of keys and arguments, and the codes of operations.
+// scripting/words.cc gives the scripts the same constants, so that both sides use one definition.
+//
+// failover/recovery.h defines the terms of the failover protocol: marker, opening, incarnation,
+// registry and replica list. In the comments on arguments, "it" is the calling daemon unless they
+// name a server.
 #pragma once
 
 #include <cstddef>
@@ -10,7 +14,7 @@
 
 namespace holdfast::redis {
 
-// KEYS, counted from 1. All scripts but inspect.lua have the state first.
+// KEYS, counted from 1. All scripts but inspect.lua have the key #state (key_layout.h) first.
 namespace call_key {
 enum Position : size_t { kState = 1, kFirstLock };
 }
@@ -19,8 +23,8 @@ namespace registry_key {
 enum Position : size_t { kDaemons = call_key::kState + 1, kReplicas, kEnd };
 }
 
-// ARGV, counted from 1. All scripts but inspect.lua have the marker first, as the connection saw
-// it: the server's incarnation, '/', and which grace period was the last to open.
+// ARGV, counted from 1. All scripts but inspect.lua have the marker first, as the connection last
+// saw it: the server's incarnation, '/', and the start time of the last grace period.
 namespace call_arg {
 enum Position : size_t { kMarker = 1, kNext };
 }
@@ -58,12 +62,12 @@ namespace open_arg {
 enum Position : size_t {
   kNoGrace = call_arg::kNext,  // kYes: the operator vouches that no lock is in use
   kLeft,                       // ms since this daemon last wrote its entry under kLastMarker
-  kToken,                      // the greatest that it has seen
+  kToken,                      // the greatest fencing token that it has seen
   kInstance,                   // the daemon's name in the registry
   kAddress,                    // of the server, as its primary had it listed
   kClock,       // ms since 1970 by the previous server's clock; empty: there was none
   kLastMarker,  // that this daemon used last, with its opening; or empty
-  kMaxLease,    // ms: the greatest among the daemons under that marker
+  kMaxLease,    // ms: the greatest --max-lease among the daemons under that marker
   kHoldsFor,    // ms until the last lease ends that it has granted or renewed
   kReset,       // the last reset of the replica list that it made under that marker; 0: none
   kEpoch,       // the sentinels' configuration epoch; empty: not known
@@ -91,18 +95,18 @@ enum Position : size_t {
   kLosses,                           // this server's flush statistics, from meet.lua
   kLostFor,                          // since locks may have been lost while the slot moved
   kSeen,                             // since it last saw the slot's marker somewhere
-  kVouched,                          // since it was vouched that no lost lock is in use
-  kToken,                            // the greatest that it has seen
-  kMaxLease,                         // ms: the greatest among the daemons
+  kVouched,   // since an operator or the shard vouched that no lost lock is in use
+  kToken,     // the greatest fencing token that it has seen
+  kMaxLease,  // the greatest --max-lease among the daemons
   kEnd
 };
 }
 namespace meet_arg {
 enum Position : size_t {
   kKnownFor = call_arg::kNext,  // since the server may last have lost data, as this daemon knows it
-  kLosses,                      // its flush statistics at that time
-  kPromoted,                    // kYes: it was a replica
-  kLacksGrant,                  // kYes: it lacks the last grant that it made to this daemon
+  kLosses,                      // the server's flush statistics at that time
+  kPromoted,                    // kYes: the server was a replica
+  kLacksGrant,                  // kYes: the server lacks the last grant that it made to this daemon
   kSameFor,                     // these three as in open_arg
   kReplicas,
   kMayLag,
@@ -137,6 +141,7 @@ namespace renew_migrating_arg {
 enum Position : size_t { kOwner = 1, kHoldId, kWho, kLease };
 }
 
+// The values that renew_arg::kKnown has for each hold. known_records.h says when a record is known.
 namespace renew_value {
 enum Position : size_t {
   kHold,  // the name of its field (key_layout.h)
@@ -178,8 +183,9 @@ enum Kind : int64_t {
 };
 }  // namespace op_kind
 
-// The fast paths get their values as they use them, because joining or converting one in Lua costs
-// more than sending it. A value that does not apply, or is false, is nil.
+// The values that apply_arg::kRequests has for each request. They are sent in the form in which the
+// fast paths use them, because joining or converting a value in Lua costs more than sending it. A
+// value that does not apply, or is false, is nil.
 namespace request_value {
 enum Position : size_t {
   kOwner,

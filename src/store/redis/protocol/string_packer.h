@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Packs values one after the other, which scripts unpack with cmsgpack.
+// Packs values into one MessagePack string, which a Lua script unpacks with cmsgpack. One packed
+// argument costs Redis much less than an argument for each value.
 // A subset of https://github.com/msgpack/msgpack/blob/master/spec.md: nil, true, positive
 // fixint, uint 64, str 8, str 32, fixmap.
 #pragma once

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Writes script calls for the wire. For a renewal it predicts the server's time and the hold's
-// record, so that the script only has to verify them.
+// Writes a script call (a Command of scripting/pipeline.h) in Redis's wire format. For a renewal it
+// adds its prediction of the server's time and its copy of the hold's record
+// (protocol/known_records.h), so that the script only has to verify them.
 #pragma once
 
 #include <algorithm>
@@ -20,10 +21,13 @@ class CallEncoder {
   CallEncoder(const ScriptSet& scripts, const ServerClock& server_clock, const std::string& daemon)
       : scripts_(scripts), server_clock_(server_clock), daemon_(daemon) {}
 
-  // Any call but Script::kRegistry. `head` is EVALSHA or EVAL, and `script` what it names.
+  // Encodes any call but Script::kRegistry. `marker` is the value by which the script detects lost
+  // data. `head` is EVALSHA or EVAL, and `script` the digest or the text.
   void Encode(const Command& command, const std::string& marker, const KeyLayout& layout,
               absl::string_view head, absl::string_view script, RespWriter* out);
 
+  // Tracks the greatest fencing token that was granted. A server that has lost data continues above
+  // it.
   void NoteToken(int64_t token) { greatest_token_ = std::max(greatest_token_, token); }
   int64_t greatest_token() const { return greatest_token_; }
 

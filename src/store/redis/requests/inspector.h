@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Reads keys: one key with all its holders, or one page of a listing. Each takes as many bounded
-// script calls as it needs.
+// Carries out inspections and listings: it reads one key with all its holders, or one page of keys.
+// A script blocks the server, so a large result is read in several bounded calls.
 #pragma once
 
 #include <memory>
@@ -26,8 +26,8 @@ class Inspector {
   // The SCANs for one page. `command` collects their keys, and has the cursor.
   struct Listing {
     std::unique_ptr<Command> command;
-    size_t count;  // for the next one
-    size_t scans;
+    size_t count;  // the COUNT of the next SCAN
+    size_t scans;  // how many SCANs this page has taken
   };
 
   void Scan(const std::shared_ptr<Listing>& listing);

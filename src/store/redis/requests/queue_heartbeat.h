@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Sends heartbeats while this daemon has entries in wait queues. Other daemons skip the entries of
-// a daemon without them.
+// Sends heartbeats to Redis while this daemon has entries in the shared wait queues. A queue entry
+// is skipped if its daemon's heartbeats have stopped, so that a released key is not reserved for a
+// dead daemon.
 #pragma once
 
 #include <functional>

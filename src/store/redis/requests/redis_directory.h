@@ -1,4 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
+//
+// Implements the directory (src/store/directory.h), the tables of expiring entries in which daemons
+// describe themselves and their clients to each other.
 #pragma once
 
 #include <functional>

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Passes one server's results and events to the store's listener. Grants and renewals wait here
-// until the server has confirmed them (Acknowledgements).
+// until the server has confirmed that it is still the primary and that enough replicas have them
+// (failover/acknowledgements.h).
 #pragma once
 
 #include <cstdint>
@@ -17,14 +18,15 @@
 
 namespace holdfast::redis {
 
-// The ids of the watch feed's own reads and listings.
+// The request ids of the reads and listings that WatchFeed (watch/watch_feed.h) makes by itself.
 inline constexpr uint64_t kFeedRequestId = 0;
 inline constexpr uint64_t kFeedListingId = UINT64_MAX;
 
 class Responder {
  public:
-  // Takes the result of a request that the store made itself: the feed's, or kFirstRepeatId and
-  // above. Returns false to pass it to the listener all the same.
+  // Takes the result of a request that the store made itself: one of WatchFeed, or a write that is
+  // repeated after a data loss (kFirstRepeatId and above). Returns false to pass it to the listener
+  // all the same.
   using OnInternalResult = std::function<bool(uint64_t id, const Result& result)>;
 
   Responder(size_t acked_replicas, Connection* connection, const Clock& clock, LogFunction log,

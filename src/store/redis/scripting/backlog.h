@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Requests that wait in the daemon while the server has enough work. Sessions are served
-// round-robin, so a session with very many requests delays only itself. Within a session, releases
-// and renewals go first, but the other requests get every second round. That is because all
-// sessionless requests share one lane, although their clients are unrelated. The requests for one
-// key keep their order.
+// Holds requests back in the daemon while the server has enough work, and decides which go next.
+// Each session has its own queue, called a lane. Lanes are served round-robin, so a session with
+// very many requests delays only itself. The requests for one key keep their order.
+//
+// Within a lane, releases and renewals are urgent and go first, but the other requests get every
+// second round. That is because all sessionless requests share one lane, although their clients are
+// unrelated.
 #pragma once
 
 #include <cstddef>
@@ -26,8 +28,8 @@ class Backlog {
   // `request` must have a key.
   void Add(StoreRequest&& request);
 
-  // The next few requests, all of one session. A waiter's attempt stays with the release in front
-  // of it.
+  // Removes and returns the next few requests, all of one session. An acquire stays with the
+  // release of its key in front of it, so that the handoff is atomic.
   std::vector<StoreRequest> Next();
 
  private:

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Remembers which keys had several holders in recent responses, to estimate what a request costs
-// the server. A key with many holders costs a multiple of a key with one. The number of keys is
-// bounded. An unknown key counts as cheap, so only the first call for a key can be a long one.
+// Estimates what a request costs the server, so that the batcher (requests/batcher.h) can keep
+// script calls short. A key with many holders, a crowd, costs several times as much as a key with
+// one. So this class remembers which keys had several holders in recent responses. The number of
+// keys is bounded. An unknown key counts as cheap, so only the first call for a key can be a long
+// one.
 #pragma once
 
 #include <cstddef>

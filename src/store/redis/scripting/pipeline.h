@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The script calls in flight on one connection. Calls for one key are carried out in the order of
-// submission, even if the server has lost its scripts or turns out to be another incarnation. In
-// those cases nothing new is sent until every call in flight has its response. The scripts are then
-// reloaded or the server is identified again, the calls that did nothing are repeated in their
-// order, and the rest follow.
+// Tracks the script calls in flight on one connection, and guarantees that calls for one key are
+// carried out in the order of submission.
+//
+// A call does nothing if the server has lost its scripts, or if the call's marker differs from the
+// stored one, which changes when data may have been lost (failover/recovery.h). The pipeline then
+// drains: it sends nothing new until every call in flight has its response. Next it reloads the
+// scripts or has the server identified again, repeats the calls that did nothing in their order,
+// and sends the rest.
 #pragma once
 
 #include <cstdint>
@@ -30,13 +33,13 @@ class Command final : public ReplyHandler {
   ~Command() override;
   void OnReply(const redisReply* reply) override;
 
-  // It no longer counts as in flight, and may be sent again.
+  // Removes the call from its pipeline's work in flight. It may then be sent again.
   void Leave();
 
   const Script script;
   int slot = kNoSlot;  // its hash slot, in a cluster
   std::vector<StoreRequest> requests;
-  size_t work = 0;             // of the requests, as CrowdMemory estimates it; fixed once sent
+  size_t work = 0;             // the requests' cost, as CrowdMemory estimates it; fixed once sent
   std::vector<KeyName> names;  // inspect: the keys that remain to be read
   ListPage page;               // inspect for a listing: what was found so far
   KeyReport report;            // inspect of one key: the holders found so far
@@ -67,8 +70,9 @@ class Pipeline {
     virtual void Encode(const Command& command, absl::string_view head, absl::string_view script,
                         RespWriter* out) = 0;
     virtual Verdict OnResponse(std::unique_ptr<Command> command, const redisReply& reply) = 0;
+    // The connection ended before the call had a response.
     virtual void OnLost(std::unique_ptr<Command> command, bool maybe_applied) = 0;
-    // Identifies the server again and opens its marker, then calls Resume().
+    // Identifies the server again and reads its marker, then calls Resume().
     virtual void Reidentify() = 0;
     // Order can no longer be kept: break the connection.
     virtual void GiveUp(const std::string& why) = 0;
@@ -81,9 +85,10 @@ class Pipeline {
   // Appends the call to the connection's output, or keeps it while the pipeline drains.
   void Send(std::unique_ptr<Command> command);
 
+  // Ends the draining, and sends the calls that were kept.
   void Resume();
 
-  // Of all calls that were passed to Send() and are not finished.
+  // The summed Command::work of all calls that were passed to Send() and are not finished.
   size_t work_in_flight() const { return work_in_flight_; }
   // Whether the last call took long.
   bool slow() const { return slow_; }
@@ -98,6 +103,7 @@ class Pipeline {
   void OnReply(std::unique_ptr<Command> command, const redisReply* reply);
   void Drain() { draining_ = true; }
   void Reload();
+  // Whether a later call for a key was carried out while an earlier one was not.
   bool OrderBroken() const;
   void ForKeys(const Command& command, const std::function<void(const std::string&)>& fn) const;
 

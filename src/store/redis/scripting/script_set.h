@@ -18,9 +18,11 @@
 
 namespace holdfast::redis {
 
-// kReleaseWhenFull is kApply for releases that need memory when Redis has none left. kGeneral is
-// kApply without the fast paths. kAcquireOne, kReleaseOne and kHandoff are kApply for the most
-// frequent calls, with less to set up.
+// The scripts that are called by their digest. kApply carries out any batch of acquires and
+// releases, and the next five are variants of it:
+//  * kGeneral has no fast paths.
+//  * kAcquireOne, kReleaseOne and kHandoff serve the most frequent calls, with less to set up.
+//  * kReleaseWhenFull serves releases that need memory when Redis has none left.
 enum class Script {
   kApply,
   kGeneral,
@@ -68,15 +70,16 @@ class ScriptSet {
   // The digest under which a server keeps the text.
   const std::string& sha(Script script) const { return At(script).sha; }
 
-  // Whether they wake waiters by sharded publish/subscribe.
+  // Whether the scripts wake waiters by sharded publish/subscribe.
   bool sharded() const { return sharded_; }
   // Whether the server has PEXPIREAT's option GT.
   bool knows_greater() const { return knows_greater_; }
 
-  // Runs once per connection and is sent as text.
+  // The scripts of the failover protocol (failover/recovery.h) that run rarely, and so are sent as
+  // text: open.lua and end_grace.lua.
   const std::string& open_text() const { return open_; }
   const std::string& end_grace_text() const { return end_grace_; }
-  // In a cluster: for each slot, for the server, and for the shard.
+  // For a cluster. They check a slot, a server and a shard for lost data.
   const std::string& open_slot_text() const { return open_slot_; }
   const std::string& meet_text() const { return meet_; }
   const std::string& check_shard_text() const { return check_shard_; }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Fills in the constants of a linked script. Some depend on the server and on the options.
+// Prepares a Lua script for a server: it replaces the names in capitals (words.h) with their
+// values. That happens at run time, because some values depend on the server and on the options.
 #pragma once
 
 #include <string>

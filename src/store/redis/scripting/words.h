@@ -25,7 +25,8 @@ struct Word {
 
 absl::Span<const Word> SharedWords();
 
-// Tests change these to reach the code for large locks.
+// The sizes from which the scripts treat a lock as large, and read only a part of it. Tests lower
+// them to reach that code.
 struct ScriptSizes {
   int small_lock_holds = 4;
   int small_lock_fields = 24;

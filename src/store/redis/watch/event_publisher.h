@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Publishes the watch events that no script causes (TellOp), and reports a gap to watchers if one
-// is lost.
+// Publishes the watch events that only the daemon knows of (TellOp), such as the start of a wait.
+// The scripts publish all others. If an event cannot be published, the watchers of all daemons are
+// notified of a gap, so that none misses an event unknowingly.
 #pragma once
 
 #include <string>
@@ -24,13 +25,15 @@ class EventPublisher {
         responder_(*responder),
         clock_(clock) {}
 
-  // Whether any daemon watches anything, as a script last reported.
+  // Records whether any daemon watches anything, as a script last reported. A change goes to the
+  // engine as StoreEvent::kAudience.
   void NoteAudience(bool watched);
-  // False: a script has just found that this key is not watched.
+  // `maybe_watched` is false if a script has just found that this key is not watched.
   void NoteKey(const KeyName& name, bool maybe_watched);
   void OnDisconnected();
 
-  // Waits and grants are frequent, so they are dropped if their key was just found unwatched.
+  // Events of waits and grants are frequent, so they are dropped if their key was just found
+  // unwatched. `watched_here`: this daemon watches the key.
   void Publish(const KeyNews& news, bool watched_here);
   // An event could not be published. ReportGaps() notifies all watchers of that.
   void NoteUnpublished() { unpublished_ = true; }
@@ -38,6 +41,7 @@ class EventPublisher {
 
  private:
   bool IsUnwatched(const KeyName& name) const;
+  // `by_hash`: the script is called by its digest instead of its text.
   void Send(const std::string& key, const std::string& message, bool by_hash);
 
   Connection& connection_;
@@ -46,7 +50,7 @@ class EventPublisher {
   Batcher& batcher_;
   Responder& responder_;
   const Clock& clock_;
-  bool audience_ = false;
+  bool audience_ = false;  // whether any daemon watches
   bool unpublished_ = false;
   absl::flat_hash_map<KeyName, BootTime> unwatched_until_;
 };

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Redis publishes no event when a lock expires. So a watching daemon tracks the holds that it knows
-// from events and reads, and reads a key when one of its holds should have ended. It does no I/O.
+// Lets a watcher learn that a hold has expired, although Redis publishes no event for that. The
+// ledger tracks the holds that this daemon knows from watch events and reads. When a hold's
+// deadline has passed, the ledger asks for a read of its key, and reports the hold as lost if it is
+// gone. The number of holds is bounded. It does no I/O: WatchFeed makes the reads.
 #pragma once
 
 #include <deque>
@@ -30,11 +32,11 @@ class HoldLedger {
   void See(const KeyReport& report, BootTime now);
 
   struct Due {
-    std::vector<KeyName> look_at;
-    std::vector<KeyNews> lost;
+    std::vector<KeyName> look_at;  // the keys to read; the results go to See()
+    std::vector<KeyNews> lost;     // the losses to report
     bool gap = false;  // a hold has ended, and its event may be among those that were missed
   };
-  // Returns at most `max` of each. NextDue() says when to call it again.
+  // Returns at most `max` keys and `max` losses. NextDue() says when to call it again.
   Due TakeDue(BootTime now, size_t max);
   BootTime NextDue() const { return due_.empty() ? BootTime::Infinite() : due_.begin()->first; }
 
@@ -50,9 +52,9 @@ class HoldLedger {
   struct Entry {
     KeyNews lost;  // the event to report if it expires
     BootTime due;
-    bool looked_for = false;
-    bool gone = false;  // a read did not find it
-    bool doubted = false;
+    bool looked_for = false;  // a read of its key was requested
+    bool gone = false;        // a read did not find it
+    bool doubted = false;     // the event of its end may have been missed
   };
 
   void Add(KeyNews lost, BootTime due);

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The watch events of one server. Scripts publish them while the state says that a daemon watches,
-// which the feed confirms every kWatchRefresh. Redis expires keys silently, so the feed also checks
-// each known hold at its deadline.
+// Delivers the watch events of one Redis server to the engine, and reports a gap whenever some may
+// have been missed.
+//
+// Scripts publish events only while the server's state says that a daemon watches. So the feed
+// announces its watches there, and repeats that every limits::kWatchRefresh. Redis expires keys
+// without an event, so the feed also checks each known hold at its deadline (hold_ledger.h).
 #pragma once
 
 #include <cstdint>
@@ -38,7 +41,8 @@ class WatchFeed {
   // Returns false if the id is not that of a watch.
   bool OnSubscribed(uint64_t request_id);
   void OnRefused(uint64_t request_id) { starting_.erase(request_id); }
-  // A Script::kWatch call was carried out. `uninterrupted`: the previous one was still in force.
+  // A Script::kWatch call was carried out. `uninterrupted`: the previous announcement was still in
+  // force, so no event was missed.
   void OnAnnounced(const Command& command, bool uninterrupted);
   // Confirms to the server that this daemon watches, if it does.
   void Announce();
@@ -55,7 +59,7 @@ class WatchFeed {
   void OnRead(const Result& result);
   // The same for kFeedListingId.
   void OnListed(const Result& result);
-  // The known holds are void.
+  // The server has lost data. Forgets the known holds, and reports a gap.
   void OnDataLost();
   // Holds may have been reclaimed, which causes no event.
   void OnGraceOver() { OnGap(); }
