@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Carries out an AcquireOp: one round in which the servers vote, and one in which a quorum stores
-// the agreed token and count. If no quorum grants it, all partial grants are undone. Each request
-// gets exactly one response. README.md says why this is safe.
+// Carries out an acquire on the servers of a Redlock. In the first round each server votes, by
+// granting or refusing the key. Each server picks its own token, so in a second round a quorum
+// stores the agreed token and count. If no quorum grants the key, all partial grants are undone.
+// Each request gets exactly one response. README.md says why this is safe.
 #pragma once
 
 #include <deque>
@@ -34,26 +35,29 @@ class Acquires {
 
   // Appends the ids of all attempts.
   void ListOpen(std::vector<uint64_t>* ids) const;
-  // These ignore an id that is not an attempt's. Close() decides with the votes so far.
+  // Close() decides the attempt with the votes so far, and Fail() makes it fail. Both ignore an id
+  // that is not an attempt's.
   void Close(uint64_t id);
   void Fail(uint64_t id);
 
-  // Servers that missed a grant get it a moment later.
+  // A server that missed a grant gets a copy a moment later. Call RepairDue() at next_repair().
   BootTime next_repair() const {
     return delayed_repairs_.empty() ? BootTime::Infinite() : delayed_repairs_.front().at;
   }
   void RepairDue(BootTime now);
 
  private:
+  // A server's state in the second round: not asked yet, asked, has the agreed values, or cannot
+  // count towards the quorum.
   enum class Part { kOpen, kAsked, kAgrees, kOut };
   struct Attempt {
     uint64_t request = 0;  // the engine's request id
     AcquireOp op;
     Votes votes;
-    bool publishes = false;  // each server that knows of a watch publishes its own grant
-    bool granted = false;    // by a quorum, in the first round
-    Agreement agreement;     // what the second round stores
-    std::vector<Part> parts;
+    bool publishes = false;   // each server that knows of a watch publishes its own grant
+    bool granted = false;     // by a quorum, in the first round
+    Agreement agreement;      // what the second round stores
+    std::vector<Part> parts;  // by server
     bool decided = false;
     bool won = false;
     size_t unanswered = 0;  // server requests of either round
@@ -73,6 +77,7 @@ class Acquires {
 
   void BeginRound(uint64_t request, AcquireOp op, bool repeated);
   void OnVote(uint64_t id, size_t member, Result result);
+  // Counts the first round's votes, and begins the second round if a quorum has granted.
   void Consider(uint64_t id);
   void RestoreOrLose(uint64_t id, Attempt& attempt);
   void Repeat(uint64_t id);

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Requests other than acquires. They go to all servers, and a quorum decides in one round. If a
-// server fails a release or force-release that a quorum has carried out, it is retried there. A
-// renewal also repairs the servers that lack the hold.
+// Carries out the requests of a Redlock that need only one round, which are all but acquires. Each
+// goes to all servers, and the responses of a quorum decide its result. If a server fails a release
+// or force-release that a quorum has carried out, it is retried there. A renewal also restores the
+// hold on servers that lack it (read_repair.h).
 #pragma once
 
 #include <memory>
@@ -28,7 +29,8 @@ class Broadcasts {
     BeginRound({0, InspectOp{name}}, /*repeated=*/false, std::move(done));
   }
 
-  // As in Acquires.
+  // ListOpen() appends the ids of all rounds. Close() decides a round with the votes so far, and
+  // Fail() makes it fail.
   void ListOpen(std::vector<uint64_t>* ids) const;
   void Close(uint64_t id);
   void Fail(uint64_t id);
@@ -37,7 +39,7 @@ class Broadcasts {
   // One request to all servers. It is kept until the last of them has responded.
   struct Round {
     StoreRequest request;
-    Member::Done on_result;  // null: the request is answered
+    Member::Done on_result;  // null: the result goes to the engine
     Votes votes;
     bool decided = false;
     bool done = false;  // a quorum has carried it out, so the others must too

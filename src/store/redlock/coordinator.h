@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The services that the Redlock store (redlock.h) gives its parts: responses and events for the
-// engine, ids, timeouts for rounds, and the order of each key's requests.
+// engine, ids, timeouts for rounds, and the order of each key's requests. A round is one request
+// sent to all servers, and a server's response to it is a vote.
 #pragma once
 
 #include <cstdint>
@@ -29,12 +30,14 @@ class Coordinator {
 
   // Ids of rounds increase, across all parts.
   virtual uint64_t NewId() = 0;
+  // A new op id, for a request that has none.
   virtual std::string NewOp() = 0;
   // A round is undecided. Once a quorum has given meaningful responses, the others get a short
   // time; then the round is closed.
   virtual void WaitForRest(uint64_t id, const Votes& votes) = 0;
 
-  // Between these two, other requests for the key wait. Proceed() starts those that may go on.
+  // Between OnAcquireBegun() and OnAcquireDecided(), other requests for the key wait. Proceed()
+  // starts those that may go on.
   virtual void OnAcquireBegun(const HoldRef& hold) = 0;
   virtual void OnAcquireDecided(const KeyName& name) = 0;
   virtual void Proceed() = 0;

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Makes one stream of watch events from those of all servers. Pure: no connection and no timer.
+// Merges the watch events of all Redlock servers into one stream. It has no connection and no
+// timer.
 //
-// Each server reports what happens to its own copy of a hold. One that is full, empty or behind
-// omits events, and reports losses that are none. So an event counts once a quorum has reported it.
-// If fewer have after a short time, the key is inspected on all servers. What that cannot settle is
-// a gap. Later events of the key wait meanwhile, so they keep their order.
+// Each server reports what happens to its own copy of a hold. A server that is out of memory, has
+// lost its data or lags omits events, and reports losses that did not happen. So an event counts
+// once a quorum has reported it. If fewer have after a short time, the key is inspected on all
+// servers. If that does not settle it either, watchers get a gap: a notice that events may be
+// missing. Later events of the key wait meanwhile, so they keep their order.
 #pragma once
 
 #include <array>
@@ -34,6 +36,7 @@ class EventTally {
     uint64_t id = 0;
   };
 
+  // Counts an event that the server with the index `member` has reported.
   void Add(size_t member, size_t quorum, WatchEventPtr watch_event, BootTime now);
   // The server has missed events, and will not report them.
   void NoteMissed(size_t member);
@@ -52,6 +55,8 @@ class EventTally {
   void Clear();
 
  private:
+  // kCounting waits for a quorum, and kChecking for an inspection. kExpiring is a loss that is
+  // confirmed shortly, unless a release is reported first.
   enum class State : uint8_t { kCounting, kChecking, kExpiring, kConfirmed, kDropped };
   struct Event {
     WatchEventPtr watch_event;
@@ -71,8 +76,8 @@ class EventTally {
   };
   // Equal kWaiting events have no id, so they are counted.
   struct Waits {
-    uint32_t passed = 0;
-    std::array<uint32_t, kMaxRedlockServers> heard = {};
+    uint32_t passed = 0;                                  // how many were passed on
+    std::array<uint32_t, kMaxRedlockServers> heard = {};  // how many each server has reported
   };
 
   static Event* Find(Events& events, const SharedText& hold_id, bool grant);

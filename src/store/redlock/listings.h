@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Listings. A lock is on a quorum, so it is among the keys of any set of servers that meets every
-// quorum. Those servers are listed one after the other, each time the first to respond, and each
-// new key is then inspected on all servers.
+// Lists the locks of a Redlock, page by page. A lock is stored on a quorum, so any set of servers
+// that overlaps every quorum has its key. Such a set is listed one server after the other, each
+// time the first to respond. A single server's copy can be stale, so each new key is then inspected
+// on all servers.
 #pragma once
 
 #include <cstdint>
@@ -25,6 +26,7 @@ class Listings {
   void List(uint64_t request, ListOp op);
 
  private:
+  // The work for one page.
   struct Step {
     uint64_t request = 0;
     uint64_t listing = 0;
@@ -44,7 +46,8 @@ class Listings {
   const Members& members_;
   Broadcasts& broadcasts_;
   Coordinator& coordinator_;
-  // The hashes of the keys that each listing has had. Without them a key can appear twice.
+  // For each listing, the hashes of the keys that it has returned. Without them a key can appear
+  // twice.
   std::map<uint64_t, absl::flat_hash_set<size_t>> seen_;
 };
 

@@ -21,7 +21,7 @@ namespace holdfast::redlock {
 using Op = decltype(StoreRequest::op);
 using Result = decltype(StoreReply::result);
 
-// The unit whose requests must stay in order on a server.
+// An owner and a key. The requests of such a pair must stay in order on a server.
 struct OwnerKey {
   KeyName name;
   std::string owner;
@@ -59,7 +59,8 @@ class Member final : private StoreListener {
   void Post(Op op);  // for requests without a response
   bool has_unsent() const { return has_unsent_; }
   size_t backlog() const { return in_flight_.size(); }
-  // While it is set, requests fail without being sent.
+  // Set for a server that has far more requests in flight than a quorum of the others. Meanwhile
+  // requests fail without being sent.
   void set_lagging(bool lagging) { lagging_ = lagging; }
 
   // Sends the request, and retries it after transient failures, for up to the longest lease.
@@ -74,8 +75,9 @@ class Member final : private StoreListener {
 
   bool up() const { return up_; }
   bool is_known_down() const { return down_; }  // false while it first connects
-  // As of the last connection; empty: unknown.
+  // The id of the server's process, as of the last connection; empty: unknown.
   const SharedText& server_id() const { return server_id_; }
+  // Whether any daemon has a watch, according to this server.
   bool watched() const { return watched_; }
   // What remains of its grace period.
   absl::Duration grace() const;

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Forwards the servers' wake-ups to the engine, tracks whether any daemon watches, and publishes
-// this daemon's grants as watch events. A wake-up is only a reason to try again: it can be repeated
-// or lost.
+// Passes a Redlock's notifications on. It forwards the servers' wake-ups, which announce that a key
+// was released, to the engine. A wake-up is only a reason to try again: it can be repeated or lost.
+//
+// It also tracks whether any daemon watches, and then publishes this daemon's grants as watch
+// events. The servers cannot do that, because only the daemon knows that a quorum has granted the
+// key, and with which token.
 #pragma once
 
 #include <vector>
@@ -21,14 +24,17 @@ class Notifications {
   // Records a subscription. The caller sends it to the servers.
   void Subscribe(const KeyName& name);
   void Unsubscribe(const KeyName& name);
-  // Only the servers that refused an attempt can wake its waiters.
+  // Records which servers granted a failed attempt, and ignores their wake-ups. Those only announce
+  // the undo of partial grants, so waiters would wake each other without end.
   void NoteBlockers(const KeyName& name, const Votes& votes);
-  // A vote that came after the attempt was lost.
+  // Does the same for a vote that came after the attempt had failed.
   void NoteLateVote(const KeyName& name, const Votes::Vote& vote);
   // Ends all subscriptions.
   void Clear();
 
+  // Repeats all subscriptions at a server that has reconnected.
   void Resubscribe(size_t member);
+  // Emits StoreEvent::kAudience if the servers' reports of whether any daemon watches have changed.
   void UpdateAudience();
   void OnWake(size_t member, StoreEvent event);
 

@@ -1,4 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
+//
+// Implements the directory (src/store/directory.h), the tables in which daemons describe themselves
+// and their clients to each other, on the servers of a Redlock.
 #pragma once
 
 #include <functional>
@@ -10,9 +13,9 @@
 
 namespace holdfast::redlock {
 
-// A directory on several servers. A request goes to all of them and is answered once a majority has
-// succeeded, or all have responded and one has. Of an entry's copies the newest counts, but the
-// copies of a log are merged: a server that has restarted has only its newest lines.
+// A request goes to all servers. It succeeds once a majority has succeeded, or once all have
+// responded and one has succeeded. Of an entry's copies the newest counts. The copies of a log are
+// merged instead, because a server that has restarted has only the newest lines.
 class QuorumDirectory final : public Directory {
  public:
   // `server` outlives it.

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Restores a hold on servers that lack it: they were unreachable when it was taken, have lost their
-// data, or had voted for an acquire that failed. It is copied from a server that has it.
-// README.md says when that is safe.
+// Restores a hold on the Redlock servers that lack it, so that it survives the failure of further
+// servers. A server lacks a hold if it was unreachable at the grant, has lost its data, or had
+// voted for a rival acquire that failed. The hold is copied from a server that has it. README.md
+// says when that is safe.
 //
 // The owner's next acquire or release cancels a restoration, because the copy would be out of date.
 #pragma once
@@ -53,6 +54,7 @@ class ReadRepair {
     uint64_t id = 0;
     size_t reads = 0;  // requests to a source that have no response yet
   };
+  // From which server to copy the hold, to which servers, and until when that is safe.
   struct Plan {
     size_t source = 0;
     std::vector<size_t> lacking;

@@ -3,10 +3,10 @@
 // The Redlock store; redlock_store.h has its contract. It owns the parts, routes each request to
 // one of them, and reports the store as up while a quorum is.
 //
-// A key's requests start in the order of submission, and none starts while an acquire of that key
-// is undecided, which can take two rounds. Only a renewal overtakes other owners' requests. Each
-// server applies requests in order, so an undo or a second round follows its vote there, even if
-// the vote's response is late.
+// A key's requests start in the order of submission. None starts while an acquire of that key is
+// undecided, which can take two rounds of requests to the servers (acquires.h). Only a renewal
+// overtakes other owners' requests. Each server applies requests in order, so an undo or a second
+// round follows the first round there, even if the first response is late.
 #pragma once
 
 #include <cstdint>
@@ -49,8 +49,8 @@ class Redlock final : public Store, private Member::Owner, private Coordinator {
  private:
   // The requests that wait behind an undecided acquire of the same key.
   struct KeyBacklog {
-    bool acquires = true;
-    SharedText owner;  // of that acquire
+    bool acquires = true;  // the acquire is still undecided
+    SharedText owner;      // of that acquire
     std::deque<StoreRequest> waiting;
 
     bool MayBePassedBy(const Op& op) const;

@@ -39,7 +39,8 @@ struct RedlockOptions {
   absl::Duration max_lease = limits::kDefaultMaxLease;
   std::function<uint64_t()> random;  // for pauses, and ids of requests that have none
   const Clock* clock = nullptr;      // outlives the store
-  // Each server's database number, 0 if it is missing. Two databases of a server share no locks.
+  // Each server's database number; 0 if the list is shorter. Two databases of a server share no
+  // locks.
   std::vector<int> databases = {};
   bool no_grace = false;  // a server without a grace period may have restarted all the same
 };

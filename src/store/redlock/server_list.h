@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The servers of one daemon, as it describes them to the other daemons.
+// A daemon's list of Redlock servers, in the form in which it publishes the list to other daemons.
+// They compare it with their own, because daemons whose lists overlap too little could both grant
+// one key (membership.h).
 #pragma once
 
 #include <cstddef>
@@ -16,7 +18,7 @@ namespace holdfast::redlock {
 struct ListedServer {
   std::string name;              // its URL, without secrets
   std::vector<std::string> ids;  // of the latest processes at that URL, oldest first
-  bool responds = false;         // the last of them has responded recently
+  bool responds = false;         // the last of those processes has responded recently
 };
 
 struct ServerList {
@@ -30,7 +32,7 @@ std::string EncodeServerList(const ServerList& list);
 std::optional<ServerList> DecodeServerList(absl::string_view text);
 
 // How many servers are in both lists. Two entries are one server if they share a name or an id,
-// unless both respond, and as different processes.
+// unless both respond and their current processes differ.
 size_t CountShared(const ServerList& ours, const ServerList& theirs);
 
 // Whether lists of these sizes have two quorums without a server in common.

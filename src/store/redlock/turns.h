@@ -9,8 +9,8 @@
 // servers disagree on the order, votes are split repeatedly. Each rival then gives up its
 // reservations at random, until one has a quorum.
 //
-// As on any store, the engine has a daemon passed over that does not claim its reservation. A
-// reservation only delays grants, so safety does not depend on any of this.
+// As on any store, a daemon that does not claim a reserved key is skipped. A reservation only
+// delays grants, so safety does not depend on any of this.
 #pragma once
 
 #include "absl/container/flat_hash_map.h"
@@ -19,7 +19,8 @@
 
 namespace holdfast::redlock {
 
-// Shorter waits need no queue entry. That also leaves turns to releases that make none (0.3.0).
+// Shorter waits need no queue entry. The delay also gives a chance to daemons of release 0.3.0,
+// which make no entries.
 inline constexpr absl::Duration kWaitBeforeQueueing = absl::Milliseconds(250);
 
 class Turns {
@@ -28,9 +29,9 @@ class Turns {
   Turns(const Members& members, const RedlockOptions& options)
       : members_(members), clock_(*options.clock), random_(options.random) {}
 
-  // Replaces the engine's place and queue action by those for the servers.
+  // Replaces the queue entry and queue action that the engine chose with those for the servers.
   void Prepare(AcquireOp* op);
-  // `op` is as the engine made it. Shortens `busy` so that the engine asks again in time.
+  // `op` is as the engine made it. Shortens `busy->free_in`, so that the engine asks again in time.
   void OnBusy(const AcquireOp& op, const Votes& votes, Busy* busy);
   void OnGranted(const AcquireOp& op);
   void OnPassOn(const PassOnOp& op);
@@ -39,7 +40,7 @@ class Turns {
  private:
   struct Wait {
     BootTime since;
-    Place place;  // of the waiter that was refused last
+    Place place;  // the engine's queue entry for the waiter that was refused last
     bool queued = false;
     int splits = 0;  // consecutive lost votes that some server had granted
   };

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Pure functions that combine the servers' responses to one request into one result. Sending and
-// timeouts are the callers' job.
+// Combines the responses of a Redlock's servers to one request into one result. Each response is
+// called a vote. These functions are pure: sending and timeouts are the callers' job.
 //
 // A hold counts only if a quorum has it. Any two quorums overlap, so every quorum's responses show
 // the holder, and of two conflicting acquires one fails.
@@ -20,15 +20,17 @@ namespace holdfast::redlock {
 
 constexpr size_t QuorumOf(size_t servers) { return servers / 2 + 1; }
 
-// A server that responds within this time costs no lock.
+// How long a renewal or a resume waits for a slow server. A server that responds within this time
+// causes no lock to be lost.
 inline absl::Duration SlowestResponse(absl::Duration lease) { return lease / 5; }
 
 // The responses to one request so far.
 struct Votes {
   struct Vote {
-    size_t member;
+    size_t member;  // the server's index
     Result result;
-    bool in_grace = false;  // of a report: the server may have lost holds
+    // Of an inspection: the server is in a grace period, so it may lack holds.
+    bool in_grace = false;
   };
   size_t servers = 0;
   std::vector<Vote> given = {};
@@ -63,21 +65,24 @@ struct Agreement {
   bool IsKeptBy(const Granted& granted) const;
 };
 
+// Of an acquire's first round: more votes are needed, a quorum has granted it, or none can.
 enum class Outcome { kOpen, kWon, kLost };
 
 // Counts the first round. With kWon, `agreement` is set for the second.
 Outcome Count(const AcquireOp& op, const Votes& votes, Agreement* agreement);
 
-// For a won vote whose servers have each published their own grant. A watcher believes a token that
-// a quorum has published, so that one becomes the agreed token. It is as safe as any other quorum's
-// highest. Returns false while the open votes can still complete such a quorum.
+// For a first round that was won, and whose servers have each published their own grant to
+// watchers. A watcher believes a token that a quorum has published, so that token becomes the
+// agreed one. It is as safe as any other quorum's highest. Returns false while the missing votes
+// can still complete such a quorum.
 bool AdoptPublishedToken(const Votes& votes, Agreement* agreement);
 
 // The grant for the engine, from the votes of the servers that store the agreement. Its times are
 // those that a quorum guarantees.
 Granted GrantOf(const Agreement& agreement, const Votes& votes);
 
-// The response to a lost vote. If rivals have split it, that is Busy with a retry after `pause`.
+// The response to an acquire that no quorum has granted. If rivals have split the votes, that is
+// Busy with a retry after `pause`.
 Result RefusalOf(const AcquireOp& op, const Votes& votes, absl::Duration pause);
 
 // The failure of a request that too few servers have carried out.

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Watches, on all servers. Whatever happens to a lock happens on a quorum, so the events are
-// complete unless a quorum may have missed some at the same time. Only that is reported as a gap.
+// Runs each watch on all servers of a Redlock, and passes the merged events (event_tally.h) to the
+// engine. Every change to a lock happens on a quorum, so the events are complete unless a quorum of
+// servers may have missed some at the same time. Only then do watchers get a gap, a notice that
+// events may be missing.
 #pragma once
 
 #include <cstdint>
@@ -39,11 +41,11 @@ class Watches {
  private:
   // One server's events.
   struct Stream {
-    bool broken = false;                       // some watch is not running there
-    uint64_t repair = 0;                       // identifies the attempt in flight; 0: none
+    bool broken = false;  // some watch is not running there
+    uint64_t repair = 0;  // identifies the attempt in flight to restart its watches; 0: none
     BootTime retry_at = BootTime::Infinite();  // if the server has refused
-    BootTime heard;  // it has missed nothing between its last gap and this
-    std::optional<BootTime> missed_until;
+    BootTime heard;                            // the time of its last event or gap
+    std::optional<BootTime> missed_until;      // when it last may have missed events
   };
 
   void Subscribe(size_t member, const WatchOp& op, const Member::Done& done);
