@@ -8,8 +8,9 @@
 //   engine.Advance(now);                  // when NextDeadline() has come
 //   Output out = engine.TakeOutput();     // after each loop iteration
 //
-// The caller must submit the output's requests in order, and send the events of each channel in
-// order. Only one thread may use an engine at a time, and `now` must never decrease.
+// The caller must submit the output's requests in order, and send the events of each channel (a
+// session's stream or a unary call) in order. Only one thread may use an engine at a time, and
+// `now` must never decrease. README.md is a guide to the engine's parts.
 #pragma once
 
 #include <memory>
@@ -75,7 +76,7 @@ class Engine {
   // Counters and recent events (telemetry/telemetry.h).
   const Telemetry& telemetry() const;
   std::optional<SessionPresence> FindSession(const SharedText& session_id) const;
-  // The keys whose first waiter has waited `at_least` so long, the longest wait first.
+  // The keys whose first waiter has waited for `at_least` or longer, the longest wait first.
   std::vector<KeyWaiters> LongestWaits(absl::Duration at_least, BootTime now) const;
   // The grants of up to `count` holds of sessions, with their clients.
   std::vector<HistoryEvent> SomeHolds(size_t count) const;

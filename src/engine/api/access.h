@@ -17,7 +17,8 @@
 
 namespace holdfast::engine {
 
-// The principal of a caller that matches no identity.
+// A principal is the name of the identity that a caller has authenticated as. This is the principal
+// of a caller that matches no identity.
 inline constexpr char kAnonymous[] = "anonymous";
 
 enum class Action : uint8_t { kAcquire, kInspect, kWatch, kForceRelease, kAdmin };

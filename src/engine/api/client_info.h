@@ -1,4 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
+//
+// Describes the program behind a session or a sessionless acquire, so that listings and the history
+// can show who holds or waits for a lock.
 #pragma once
 
 #include <cstdint>
@@ -9,8 +12,8 @@
 
 namespace holdfast::engine {
 
-// The program behind a session or a sessionless acquire; ClientInfo in proto/holdfast/v1 describes
-// the fields. The server makes it. The engine passes it on, and no decision depends on it.
+// ClientInfo in proto/holdfast/v1 describes the fields. The server fills it in. The engine only
+// passes it on, and no decision depends on it.
 struct ClientInfo {
   SharedText id = {};  // only of a sessionless caller: its hold ids carry this (hold_id.h)
   std::string name = {};

@@ -48,7 +48,8 @@ struct CommandHead {
   SharedText credential = {};
 };
 
-// The client's statement that a hold is still valid, as v1::ValidGrant.
+// In a resume, the client's statement that a hold is still valid, as v1::ValidGrant. With it the
+// daemon can write the hold back if the store has lost it.
 struct ValidGrant {
   int64_t token = 0;  // 0: the hold cannot be reclaimed
   absl::Duration max_hold_remaining = absl::InfiniteDuration();
@@ -83,14 +84,17 @@ struct OpenSession {
   bool resume = false;           // the client has proved that `session_id` is its own
   uint64_t earlier_epoch = 0;    // resume: of the secret that the client presents
   std::vector<KnownHold> known;  // resume: all that its client holds
-  bool detachable = false;       // it can leave a draining daemon with its holds (Detach)
+  bool detachable = false;       // the session can leave a draining daemon with its holds (Detach)
   ClientPtr client = nullptr;
-  bool survives_breaks = false;                        // the "resume" feature; needs `detachable`
-  std::shared_ptr<const DirectPeer> direct = nullptr;  // only with `survives_breaks`
+  // The "resume" feature: a broken stream does not end the session. It needs `detachable`.
+  bool survives_breaks = false;
+  // The client's process; only with `survives_breaks`.
+  std::shared_ptr<const DirectPeer> direct = nullptr;
   bool from_other_store = false;  // resume: its last daemon is configured with another store
   bool reports_health = false;    // the "health" feature
-  // The server pings in the client's place, and the session never moves. Another daemon may still
-  // resume it to release its hold. Only with `survives_breaks`.
+  // A stationary session serves one hold of the HTTP API. The server pings in the client's place,
+  // and the session never moves. Another daemon may still resume it to release its hold. Only with
+  // `survives_breaks`.
   bool stationary = false;
 
   bool resumable() const { return detachable || reconnect_grace > absl::ZeroDuration(); }
@@ -141,6 +145,7 @@ struct Acquire : AcquireFields {
   KeyName name;
   absl::Duration waited_before = {};  // on earlier streams; it counts for the queue position
 
+  // When the wait began, on this stream or an earlier one.
   BootTime came() const { return head.received - waited_before; }
 };
 
@@ -190,6 +195,7 @@ struct Undo {
   std::vector<Grant> grants;
 };
 
+// A progress heartbeat for a hold. The response is FeedAnswer.
 struct Feed {
   CommandHead head;  // channel: the session's stream
   SharedText hold_id;
@@ -201,6 +207,8 @@ struct Cancel {
   ReplyTo target;
 };
 
+// The client acknowledges the loss of a hold: it has stopped working, so the key may be released.
+// The response is LostAckAnswer.
 struct LostAck {
   CommandHead head;  // channel: the session's stream
   SharedText hold_id;

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the kernel can prove about the client of one stream on a direct local connection. The server
-// implements it with system calls, and the simulator with its own processes.
+// What the kernel can prove about a client on a direct connection, which means that client and
+// daemon are on one Linux host. With such proof the engine can release a dead client's locks at
+// once, instead of waiting for its TTL. The server implements this with system calls, and the
+// simulator with its own processes.
 #pragma once
 
 #include "src/base/clock.h"

@@ -36,8 +36,8 @@ struct EngineOptions {
   absl::Duration default_max_hold = limits::kDefaultMaxHold;
   // The ordering of a request that sets none: FIFO if true, else BARGING.
   bool default_fifo = false;
-  // How long a drain waits, so that it can release the holds of a detached direct client that
-  // exits.
+  // How long a drain (the graceful shutdown) keeps watching a direct client that has left with its
+  // holds, in order to release them if its process exits.
   absl::Duration drain_linger;
   // How long a key stays blocked after a hold has ended without a release. At most
   // kMaxReleaseDelays rules.
@@ -57,7 +57,7 @@ struct EngineOptions {
   // How many timers, and how many steps of deferred tasks, run from one Advance to the next. At
   // least 1.
   size_t steps_per_turn = limits::kStepsPerTurn;
-  // How many of the watchdog's renewals may be in flight. At least 1.
+  // How many automatic renewals (holding/watchdog.h) may be in flight. At least 1.
   size_t renewals_at_once = limits::kRenewalsAtOnce;
 };
 

@@ -25,7 +25,7 @@ absl::Status StatusOf(const StoreFailure& failure, absl::string_view outcome);
 // For an acquire: the outcome is that any grant will be undone.
 absl::Status StatusOf(const StoreFailure& failure);
 
-// Whether the hold was ended by a decision, which a resume must not undo.
+// Whether the hold was ended on purpose, so that a resume must not revive it.
 inline bool IsRevocation(LossReason reason) {
   return reason == LossReason::kForced || reason == LossReason::kFeedMissed ||
          reason == LossReason::kSessionClosed;

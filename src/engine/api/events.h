@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The output of the engine: events for clients, and requests to the store. Fields that have no
-// comment mean what they mean in proto/holdfast/v1.
+// The output of the engine: events for clients, and requests to the store. An event goes to a
+// channel, which is a session's stream or one unary call. commands.h has the input. Fields that
+// have no comment mean what they mean in proto/holdfast/v1.
 #pragma once
 
 #include <cstdint>
@@ -32,11 +33,11 @@ struct Grant {
   absl::Duration waited;
   std::optional<absl::Duration> max_hold_remaining;
   SharedText session_id;
-  uint8_t lease_class = 0;  // 0: a sessionless lock
+  uint8_t lease_class = 0;  // groups holds with similar leases in a Pong; 0: a sessionless lock
   // The rest is for the engine, and is not sent to the client.
   bool new_hold = false;    // false: it re-entered an existing hold
   SharedText op_id = {};    // identifies the acquire to the store, for an undo
-  SharedText log_key = {};  // in the command log; empty: the command has no id
+  SharedText log_key = {};  // the command's key in core/command_log.h; empty: it has no id
 };
 
 enum class NotAcquiredReason { kBusy = 1, kWaitExpired = 2, kDeadlock = 3 };
@@ -83,7 +84,7 @@ struct ReleaseAnswer {
 struct FeedAnswer {};
 struct LostAckAnswer {};
 
-// As v1::WaiterInLine.
+// A waiter, as an inspection shows it (v1::WaiterInLine).
 struct WaiterInLine {
   std::string daemon;
   SharedText owner;
@@ -92,11 +93,11 @@ struct WaiterInLine {
   bool fifo = false;
   absl::Duration waiting_for;
   absl::Duration gives_up_in;
-  uint64_t number = 0;  // as in Place
+  uint64_t number = 0;  // of its entry in the store's wait queue (Place::number)
   ClientPtr client = nullptr;
   SharedText fingerprint = {};  // in place of `owner`, if it waits at another daemon
 
-  // False for an entry in the shared queue whose daemon has not published its waiters.
+  // False for an entry in the store's wait queue whose daemon has not published its waiters.
   bool has_details() const { return !owner.empty() || !fingerprint.empty(); }
 };
 
@@ -112,7 +113,7 @@ struct KeyWaiters {
 struct KeyHistory {
   BootTime now;
   std::vector<HistoryEvent> events;
-  // If there is a cause, losses up to that time may be missing.
+  // If `gap_cause` is set, losses up to `gap_end` may be missing from `events`.
   BootTime gap_end = {};
   std::string gap_cause = {};
 
@@ -221,6 +222,7 @@ struct SessionOpened {
   ClientPtr client = nullptr;
 };
 
+// Notifies a holder that another request waits for its key.
 struct Contended {
   KeyName name;
   SharedText hold_id;

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The follow-up work of the current input. A part that changes a key or a session notes it here,
-// instead of calling the higher part that must react. The engine works off the agenda before it
-// takes the next input.
+// The agenda is the list of follow-up work for the engine's current input (a command, a store
+// response or a timer). A part that changes a key or a session notes that here, instead of calling
+// the higher part that must react (parts.h has their order). The engine completes the agenda before
+// it takes the next input.
 //
 // So calls go only from higher parts to lower ones, and no record is deleted while a caller further
 // up the stack still uses it.
@@ -20,10 +21,11 @@ namespace holdfast::engine {
 
 class Agenda {
  public:
+  // A key that needs attention, with the reasons that were noted.
   struct DueKey {
     Key* key = nullptr;  // null: no key is due
     bool may_be_free = false;
-    bool head_gone = false;
+    bool head_gone = false;  // its first waiter has left
   };
 
   // The key's requests, holds or waiters have changed. Its next request may be ready to send, or
@@ -38,6 +40,7 @@ class Agenda {
     KeyAgenda& marks = key.mutable_agenda_marks();
     marks.may_be_free = marks.head_gone = false;
   }
+  // Removes and returns the key that was noted first.
   DueKey TakeKey() {
     if (keys_.empty()) return {};
     Key* const key = keys_.front();
@@ -46,7 +49,8 @@ class Agenda {
     return {key, due.may_be_free, due.head_gone};
   }
 
-  // A hold of a closing, disconnected or stationary session has ended. It may have been the last.
+  // A hold has ended, of a session that may have no reason to stay without holds: one that is being
+  // closed, has no stream, or serves one HTTP hold.
   void NoteSessionMayEnd(LocalId session) { sessions_.push_back(session); }
   bool has_sessions() const { return !sessions_.empty(); }
   std::vector<LocalId> TakeSessions() { return std::exchange(sessions_, {}); }

@@ -4,9 +4,10 @@
 // response to each command that had an effect.
 //
 //  * A response is kept for kCommandMemory, within the limits kRememberedCommands and
-//    kRememberedBytes. The response that granted a hold is pinned for as long as the hold lives.
-//  * After that a fingerprint stays, for the newest kForgottenCommands. It is enough to refuse to
-//    run the command again.
+//    kRememberedBytes. The response that granted a hold is pinned: it stays for as long as the hold
+//    lives.
+//  * After that a fingerprint (a hash of the command's key) stays, for the newest
+//    kForgottenCommands. It is enough to refuse to run the command again.
 //  * A command without effect, such as an acquire of a busy key, leaves nothing. It may run again
 //    under the same id.
 //
@@ -43,6 +44,8 @@ struct InProgress {
 
 class CommandLog {
  public:
+  // What the log knows of a command. New: nothing. Forgotten: it has run, and only its fingerprint
+  // is left. Mismatch: a different command has used its id.
   struct New {};
   struct Forgotten {};
   struct Mismatch {};

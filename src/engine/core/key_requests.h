@@ -1,7 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Keeps each key's queue of pending store requests: their order, and what happens to a request that
-// fails or whose caller has gone. waiting/scheduler.h decides when they are sent.
+// Keeps each key's queue of pending store requests (records/key_request.h): their order, and what
+// happens to a request that fails or whose caller has gone. waiting/scheduler.h decides when they
+// are sent.
+//
+// An attempt is a request to acquire the key for a waiter. It is a try if the waiter is first in
+// the wait queue, and otherwise a probe, which succeeds only as a re-entry. An undo reverts a grant
+// that its caller never got, and a cleanup is a release that no client asked for.
 //
 // Between two calls, only the first request of a key may be in flight. If that is a release, the
 // attempt behind it may be in flight too. An attempt and its waiter point to each other.
@@ -39,11 +44,13 @@ class KeyRequests {
   // Replaces an undo whose op the store no longer remembers by a release of one count, at the
   // front.
   void AddForgottenUndo(Key& key, const KeyRequest& undo, LocalId hold);
+  // Leaves the store's wait queue, or passes on a key that another daemon has not claimed.
   void AddPassOn(Key& key, Place place, PassOnOp::Kind kind);
 
   // ---- Their order
 
-  // Whether the key has a request. Promotes a low-priority one if there is no other.
+  // Whether the key has a request. If only low-priority ones (probes) are left, it moves one of
+  // them to the queue.
   bool HasNext(Key& key);
   // Puts a try of the waiter right behind the first request, for a handoff. It is the `queued` one,
   // or a new one if `queued` is the end of the list.

@@ -3,7 +3,11 @@
 // The table of the keys that are held or wanted at this daemon.
 //
 // A record keeps its address until Forget. Only the scheduler calls that, when it settles the key,
-// so other parts can use a Key& for the whole of a call.
+// which means that it acts on the key's changes at the end of an input. So other parts can use a
+// Key& for the whole of a call.
+//
+// A key is quiet if it is only held, and busy if anything else is going on, such as a wait or a
+// store request. Most keys are quiet, so only the busy ones are indexed by id.
 #pragma once
 
 #include <memory>

@@ -24,7 +24,7 @@ struct Hold;
 struct Key;
 struct Tenant;
 
-// ---- The purposes of requests other than a KeyRequest
+// ---- The purposes of requests other than a KeyRequest (records/key_request.h)
 
 struct ForSubscription {
   LocalId key = 0;
@@ -38,7 +38,7 @@ struct ForClientRenewal {
   LocalId hold = 0;  // 0: a sessionless lock
   Callers callers;
   SharedText log_key;
-  bool reclaims = false;
+  bool reclaims = false;     // the request writes back a hold that the store has lost
   HoldRef sessionless = {};  // if `hold` is 0
 };
 // Removes the extension that a renewal gave to a lost hold. Then the callers get the loss.
@@ -48,7 +48,7 @@ struct ForLeaseRollback {
 };
 // Checks that a hold which a resume names is still in the store.
 struct ForResume {
-  uint64_t check = 0;
+  uint64_t check = 0;  // identifies the resume's check of this hold
 };
 // Takes over a hold that a resume names, and that this daemon has no record of.
 struct ForTakeOver {
@@ -108,8 +108,8 @@ struct InFlight {
   BootTime sent;
 };
 
-// The watchdog's renewals are by far the most frequent requests, and a hold has one at a time. So
-// their purpose is encoded in the request's id, and needs no table.
+// The automatic renewals (holding/watchdog.h) are by far the most frequent requests, and a hold has
+// one at a time. So their purpose is encoded in the request's id, and needs no table.
 struct ForRenewal {
   LocalId hold = 0;
   uint16_t number = 0;  // Renewal::number
@@ -161,7 +161,7 @@ class Outbox {
   }
   // Responds to an acquire that fails before it is queued, and counts it.
   void RefuseAcquire(const SharedText& ns, ReplyTo to, const absl::Status& why);
-  // A grant of the hold is being sent on this channel. Updates Hold::notified_channel and
+  // Records that a grant of the hold is being sent on this channel, in Hold::notified_channel and
   // Hold::client_count.
   static void NoteNotified(Hold& hold, uint64_t channel);
   // Adds a retry to the callers of a command in progress. False: there are too many, and the retry
@@ -188,7 +188,8 @@ class Outbox {
   // For a request that has no response.
   void Post(decltype(StoreRequest::op) op);
 
-  // Whether the store's window has room for another KeyRequest.
+  // Whether another KeyRequest may be sent. A store can limit how many are in flight, which is
+  // called its window.
   bool HasRoomInWindow() const {
     return env_.store_window == 0 || key_requests_.size() < env_.store_window;
   }

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The table of tenants: one record for each identity of the policy that has used this daemon.
-// Records are never removed, so pointers to them stay valid. The policy bounds their number.
+// The table of tenants. A tenant is the record of what one identity of the access policy uses at
+// this daemon, which its quotas limit (records/tenant.h). Records are never removed, so pointers to
+// them stay valid. The policy bounds their number.
 #pragma once
 
 #include <memory>

@@ -23,7 +23,8 @@ class WatchPublisher {
 
   void PublishLost(const Hold& hold, LossReason reason);
   void PublishLost(const HistoryEvent& loss, Mode mode);
-  // A retry has the lock, so watchers see the end of this hold as a release.
+  // Publishes the end of a hold as a release instead of a loss, because a retry of its request has
+  // the lock, or its client never received the grant.
   void PublishReplaced(const HistoryEvent& end, Mode mode);
   // Call it before releasing a hold that its owner did not release, so that the reason arrives
   // first.

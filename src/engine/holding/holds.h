@@ -18,16 +18,17 @@
 
 namespace holdfast::engine {
 
-// The acquire or takeover that a grant belongs to.
+// The request that a grant belongs to: an acquire, or the takeover of a hold by a session that
+// resumes at this daemon.
 struct HoldRequest {
   Session& session;
   Key& key;
   const SharedText& owner;
   const HoldTerms& terms;
   absl::Duration lease;
-  absl::Duration feed;
+  absl::Duration feed;  // the interval of the progress heartbeat; zero: none
   SharedText op_id = {};
-  bool of_set = false;
+  bool of_set = false;  // it is one key of an AcquireAll
   bool taken_over = false;
 };
 
@@ -49,6 +50,7 @@ class Holds {
   Hold* Named(const SharedText& hold_id) const;
   static Hold* Of(LocalId session, const Key& key, absl::string_view owner);
   const All& all() const { return holds_; }
+  // How many holds each connection has, so that the daemon's limit is shared fairly.
   const ConnectionShares& shares() const { return shares_; }
 
   // ---- Changes
@@ -64,7 +66,8 @@ class Holds {
   void Feed(Hold& hold, absl::Duration promised = absl::ZeroDuration());
   // The hold's AcquireAll is complete. The hold ends by `max_hold_end`.
   void Complete(Hold& hold, BootTime max_hold_end);
-  // Pins a command's response while the hold lives. False: the hold has pinned too many.
+  // Keeps a command's response in the command log for as long as the hold lives. False: the hold
+  // has pinned too many.
   bool Pin(Hold& hold, const SharedText& log_key);
   // The release of one count is pending from BeginRelease to EndRelease. `left` is the count that
   // the store reported. If that is 0, the caller must drop the hold next.
@@ -89,7 +92,8 @@ class Holds {
   // Releases the hold without a request by its client. After an unconfirmed resume that has no
   // effect in the store (CleanupEpoch).
   void CleanUp(Hold& hold);
-  // The same at the end of its session, which counts as a loss unless it was being released.
+  // CleanUp() at the end of the hold's session. That counts as a loss unless the hold was being
+  // released.
   void CleanUpUnreleased(Hold& hold, bool closed_by_client);
   // The same when the session has expired.
   void CleanUpExpired(Hold& hold);
@@ -118,8 +122,9 @@ class Holds {
 bool HeldAlone(const Key& key);
 
 // Any daemon may release the hold of a resumable session, so its waiters need a subscription and an
-// entry in the shared queue. For this long after a grant they do without, which keeps the local
-// handoffs of a hot key on the store's fast path. The waiters behind an HTTP hold get no such time.
+// entry in the store's wait queue. For this long after a grant they do without both, which keeps
+// the local handoffs of a hot key on the store's fast path. The waiters behind a hold of the HTTP
+// API get no such time.
 inline constexpr absl::Duration kLocalReleaseWindow = absl::Milliseconds(20);
 // Until when the key's waiters may count on a release at this daemon. In the past unless HeldAlone.
 BootTime ExpectsLocalReleaseUntil(const Key& key);

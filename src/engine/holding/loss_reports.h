@@ -10,12 +10,13 @@
 //
 //  * the store still has the hold under this daemon's epoch, or releases it for this daemon;
 //  * the client acknowledges the loss, or goes on pinging or closes the stream that was notified;
-//  * the client of a stationary session, which can do neither, was notified and then releases. A
-//    release with a command id is no proof: it may repeat one that another daemon has carried out.
+//  * the client of a stationary session (see below), which can do neither, was notified and then
+//    releases. A release with a command id is no proof: it may repeat one that another daemon has
+//    carried out.
 //
-// The other holds of a stationary session's owner are retries of its request. While one of them
-// lasts, the end of the session is no loss. Nor is that of a hold which was granted when its client
-// had already fallen silent.
+// A stationary session is one that the server opens for one hold of the HTTP API. The other holds
+// of its owner are retries of the same request, so while one of them lasts, the end of the session
+// is no loss. Nor is the end of a hold that was granted when its client had already fallen silent.
 //
 // Without proof, the history shows the hold as abandoned and nothing else reports it.
 #pragma once
@@ -35,20 +36,22 @@ class LossReports {
  public:
   explicit LossReports(Context* ctx) : ctx_(*ctx) {}
 
-  // `gone`: the store does not have the hold.
+  // Reports a loss, now or once there is proof. `gone`: the store does not have the hold.
   void Report(Hold& hold, LossReason reason, bool gone);
-  // Its session has ended, and it is about to be released. The store notifies the watchers.
+  // The hold's session has ended, and the hold is about to be released. The store notifies the
+  // watchers.
   void ReportUnreleased(Hold& hold, bool closed_by_client);
-  // The same for a session that has expired. True if the release is left to this class, which first
-  // asks the store, because the store would report a loss to the watchers.
+  // The same for a session that has expired. Returns true if this class releases the hold itself.
+  // It then reads the hold first, because a plain release would show watchers a loss even if a
+  // retry has the lock.
   bool ReportExpired(Hold& hold);
-  // A resume names it as valid, and the store does not have it. Its former daemon gets no proof, so
-  // this one reports it. The description is the client's, so watchers get no event.
+  // A resume names the hold as valid, and the store does not have it. Its former daemon gets no
+  // proof, so this one reports it. The description comes from the client, so watchers get no event.
   void ReportMissing(const Session& session, const KnownHold& known);
   bool IsPending(const Hold& hold) const { return by_hold_.contains(hold.hold_id); }
-  // The hold is back at this daemon, so what was pending from its last stay was no loss.
+  // The hold is back at this daemon, so a report that is pending from its last stay was no loss.
   void OnAdded(const Hold& hold);
-  // Its record is about to be deleted.
+  // The hold's record is about to be deleted.
   void OnDropped(const Hold& hold);
 
   // Possible proofs. None of these responds to its command.
@@ -65,21 +68,23 @@ class LossReports {
   struct Pending {
     HistoryEvent event;
     Mode mode = Mode::kExclusive;
-    bool for_watchers = false;
+    bool for_watchers = false;  // watchers get an event once there is proof
     bool release_is_proof = false;
-    bool in_history = false;  // as abandoned
-    bool awaits_release = false;
-    BootTime first_ping = BootTime::Infinite();  // since it became its stream's oldest
-    bool may_have_retry = false;
-    bool unreceived = false;                           // probably, so its end is no loss
-    std::optional<HoldRef> to_release = std::nullopt;  // when the store has been read
+    bool in_history = false;      // the history already shows the hold as abandoned
+    bool awaits_release = false;  // the store's response to the hold's release will decide
+    // The first ping since this became its stream's oldest report.
+    BootTime first_ping = BootTime::Infinite();
+    bool may_have_retry = false;  // a retry of the request may hold the key
+    bool unreceived = false;      // the client probably never got the grant
+    // The hold to release once the store has been read.
+    std::optional<HoldRef> to_release = std::nullopt;
   };
 
   Pending& Defer(Hold& hold, LossReason reason);
   Pending& Defer(const Session& session, Pending pending);
   Pending* Find(const SharedText& hold_id);
   void Confirm(const SharedText& hold_id);
-  // Those that the stream was notified of up to that time.
+  // Confirms the losses that the stream was notified of up to that time.
   void ConfirmAll(uint64_t channel, BootTime until);
   void NoteAbandoned(Pending& pending);
   void DropOldest();

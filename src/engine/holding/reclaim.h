@@ -15,10 +15,11 @@
 namespace holdfast::engine {
 
 // Whether the hold may be missing only because the store lost it: no response has shown the hold
-// since the loss. A partial hold is never reclaimed, because no client has relied on it.
+// since the loss. A hold of an incomplete AcquireAll is never reclaimed, because no client has
+// relied on it.
 bool MayBeForgotten(const Hold& hold, const Environment& env);
-// Whether the store may have the hold without its recent ops. A renewal would restore only the
-// count, so a reclaim has to come first.
+// Whether the store may have the hold without its recent op ids (see below). A renewal would
+// restore only the count, so a reclaim has to come first.
 bool MayLackOps(const Hold& hold, const Environment& env);
 // Whether the owner has a valid hold of the key that the store has shown since its last data loss.
 bool HoldsSinceDataLoss(const Key& key, absl::string_view owner, const Environment& env);

@@ -3,8 +3,9 @@
 // Keeps the counts behind quotas right for locks that another daemon can release. It never changes
 // who holds a lock.
 //
-// A sessionless lock or a stationary session counts against the limits of the daemon that granted
-// it, but any daemon may renew or release it. So this daemon's count can be stale:
+// A sessionless lock, or the session behind a hold of the HTTP API, counts against the limits of
+// the daemon that granted it. But any daemon may renew or release it, so this daemon's count can be
+// stale. A tenant is the identity whose quotas apply (records/tenant.h).
 //
 //  * A sessionless lock counts until it is released here or its lease ends. If it counts against a
 //    quota, the store is asked when the lease seems to be over.
@@ -50,7 +51,8 @@ class UsageTracker {
 
   // ---- Checks
 
-  // Whether a waiter that is over a limit waits for a check. Its key is settled again afterwards.
+  // Whether a waiter that is over a limit waits for a check. The scheduler looks at its key again
+  // afterwards.
   bool Defers(Waiter& waiter);
   // The waiter has had room, so it gets another check if it is over a limit again.
   static void Reset(Waiter& waiter) { waiter.quota_check = 0; }
@@ -86,6 +88,7 @@ class UsageTracker {
   void Add(Tenant* tenant, const HoldRef& asked, const Granted& granted);
   void Extend(Lock& lock, absl::Duration remaining);
   void Remove(const Lock* lock);
+  // Asks the store whether the lock is still held.
   void Verify(Lock& lock);
 
   // The tenant's running check, which begins now if need be. Null: there is none to wait for.

@@ -9,8 +9,7 @@
 //    the key moves only after the holder has acknowledged that, or its lease has ended.
 //  * A waiter for such a key is refused, and a watch that may see nothing is ended.
 //  * A session whose credential was removed is closed. If it is resumable, only its stream is
-//  ended,
-//    so that a client with a rotated token resumes and keeps its locks.
+//    ended, so that a client with a rotated token resumes and keeps its locks.
 //  * A sessionless lock can no longer be renewed, and ends with its lease.
 #pragma once
 
@@ -41,11 +40,13 @@ class Authorizer {
 
   // False: the command was refused, and its caller has the response.
   bool Admits(const Command& command) { return ctx_.policy == nullptr || Authorize(command); }
-  // Whether it is a new session over its quota, and was moved away to wait for a quota check.
+  // Whether the command opens a session that is over its quota. If so, it is moved from, and waits
+  // while the store confirms the count (holding/usage_tracker.h).
   bool Defers(Command& command);
 
   void Handle(SetPolicy command);
-  // One step of the task kRevoke. False: it is done.
+  // One step of the deferred task kRevoke, which applies a new policy to the existing records.
+  // False: it is done.
   bool ContinueRevoke(DeferredTask& task);
 
  private:

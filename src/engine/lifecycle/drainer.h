@@ -29,7 +29,8 @@ class Drainer {
   // To be called after each input.
   void FinishIfIdle();
 
-  // One step of the tasks kDrain and kDrainHolds. False: the task is done.
+  // One step of the deferred tasks kDrain and kDrainHolds (support/deferred_tasks.h). False: the
+  // task is done.
   bool ContinueDrain(DeferredTask& task);
   bool ContinueLoseHolds(DeferredTask& task);
 

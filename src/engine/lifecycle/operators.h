@@ -24,7 +24,7 @@ class Operators {
       : ctx_(*ctx), holds_(*holds), watchdog_(*watchdog), sets_(*sets), lifecycle_(*lifecycle) {}
 
   void Handle(const CloseSession& command);
-  // One step of the task kCloseSession. False: it is done.
+  // One step of the deferred task kCloseSession (support/deferred_tasks.h). False: it is done.
   bool ContinueClose(DeferredTask& task);
   void OnTimer();
 
@@ -35,7 +35,8 @@ class Operators {
   void OnForcedElsewhere(const StoreEvent& event);
 
  private:
-  // A CloseSession succeeds only when no other daemon would let the session keep a hold.
+  // A CloseSession whose response waits until the store has recorded the loss of each hold. Before
+  // that, the session could resume at another daemon and keep a hold.
   struct PendingClose {
     ReplyTo to;
     LocalId session = 0;

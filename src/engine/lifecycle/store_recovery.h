@@ -3,8 +3,9 @@
 // Reacts when the store goes down, comes back, loses data or ends its grace period. It updates the
 // store's state in the Environment, and starts deferred tasks that visit all keys or holds.
 //
-// After a data loss, every hold is renewed or reclaimed at once. When each hold is back in the
-// store or has ended, the store gets a ReclaimedOp, so that it may end its grace period early.
+// After a data loss, every hold is renewed at once, and reclaimed (written back) if the store lacks
+// it. When each hold is back in the store or has ended, the store gets a ReclaimedOp, so that it
+// may end its grace period early.
 #pragma once
 
 #include <cstdint>
@@ -24,16 +25,18 @@ class StoreRecovery {
   StoreRecovery(Context* ctx, Holds* holds, Watchdog* watchdog, Scheduler* scheduler)
       : ctx_(*ctx), holds_(*holds), watchdog_(*watchdog), scheduler_(*scheduler) {}
 
-  // `window` is StoreEvent::window.
+  // `window`: how many acquires and releases may be in flight (StoreEvent::window).
   void OnUp(size_t window);
   void OnDown(const std::string& why);
-  // StoreEvent::kForgot. It starts a new Environment::store_generation.
+  // StoreEvent::kForgot. It raises Environment::store_generation, the count of data losses, so that
+  // every hold counts as unconfirmed until the store shows it again.
   void OnDataLoss();
   void OnGrace(absl::Duration remaining);
   // To be called after each input.
   void ReportIfReclaimed();
 
-  // Each runs one step of a task, and returns false when that is done.
+  // Each runs one step of a deferred task (support/deferred_tasks.h), and returns false when that
+  // is done.
   bool ContinueWake(DeferredTask& task);     // kWakeKeys and kStoreUp
   bool ContinueReclaim(DeferredTask& task);  // kReclaim
   bool ContinueFail(DeferredTask& task);     // kStoreDown

@@ -33,7 +33,7 @@ struct SetMember {
 
 // Between two inputs, at least one member has a pending acquire.
 struct AcquireSet {
-  // These mean the same as in Waiter.
+  // The fields down to `timer_at` mean the same as in Waiter (records/waiter.h).
   LocalId id = 0;
   AcquireAll command;
   Callers callers;
@@ -57,6 +57,7 @@ struct AcquireSet {
   bool forced = false;             // an immediate force-release has ended one of its holds
   BootTime partial_until = BootTime::Infinite();  // when an incomplete set releases what it holds
 
+  // The error for a set whose keys the store did not grant together in time.
   static absl::Status TooSlow();
 
   // Stores the command, and creates the members.

@@ -50,7 +50,7 @@ class AcquireSets {
   void OnReply(Reply reply);
   void OnTimer(LocalId set);
 
-  // These three are as in WaitQueue.
+  // These three do for sets what WaitQueue's methods of the same names do for waiters.
   void Cancel(ReplyTo caller);
   void OnChannelClosed(uint64_t channel);
   void ForgetEarlierStreams(LocalId set, uint64_t channel);
@@ -63,7 +63,7 @@ class AcquireSets {
   const All& all() const { return sets_; }
 
  private:
-  // As in Acquires.
+  // Recognizes a retry, as Acquires::WasRunBefore does.
   bool WasRunBefore(AcquireAll* command, bool on_stream, AcquireSet* set);
   bool MayTryAtOnce(const AcquireSet& set) const;
   // Acquires the next key, or completes the set if there is none.

@@ -25,7 +25,7 @@ class Inspection {
   void OnReport(const ForInspect& asked, StoreReply* reply);
   void OnPage(const ForList& asked, StoreReply* reply);
 
-  // As in Engine.
+  // See Engine::LongestWaits.
   std::vector<KeyWaiters> LongestWaits(absl::Duration at_least, BootTime now) const;
 
  private:

@@ -4,7 +4,8 @@
 // of its key. core/watch_publisher.h is the other direction.
 //
 // Both the store and a daemon may publish the end of a hold, so events are deduplicated here: a
-// watcher gets one grant and one end for each hold. If events may have been missed, it gets a gap.
+// watcher gets one grant and one end for each hold. If events may have been missed, the watcher
+// gets a notice of that, called a gap.
 #pragma once
 
 #include <deque>

@@ -19,7 +19,7 @@
 
 namespace holdfast::engine {
 
-// The watchdog's state for one hold.
+// The state of a hold's automatic renewal (holding/watchdog.h).
 struct Renewal {
   BootTime at;  // when the renewal in flight was sent, or else when the next one is due
   BootTime timer_at = BootTime::Infinite();
@@ -35,8 +35,8 @@ struct Renewal {
 
 // The progress heartbeat (`feed`) that the holder has promised.
 struct Feeding {
-  absl::Duration every;  // zero: none was promised
-  BootTime end = BootTime::Infinite();
+  absl::Duration every;                 // zero: none was promised
+  BootTime end = BootTime::Infinite();  // when the hold is lost without another heartbeat
   uint32_t from = 0;  // the hold's count at the promise, which ends if the count falls below it
 };
 
@@ -63,10 +63,11 @@ struct Hold {
   uint32_t releasing = 0;  // how many of those counts have a pending release
   int64_t lease_ns = 0;    // the longest that one of its acquires asked for
   BootTime granted;
-  BootTime lease_end;               // the store keeps the hold at least until then
-  uint32_t seen_in_generation = 0;  // the last Environment::store_generation that showed the hold
+  BootTime lease_end;  // the store keeps the hold at least until then
+  // Environment::store_generation, the count of data losses, when the store last showed the hold.
+  uint32_t seen_in_generation = 0;
   Mode mode = Mode::kExclusive;
-  uint8_t lease_class = 0;                       // of its first lease
+  uint8_t lease_class = 0;                       // of its first lease (support/lease_ends.h)
   LossReason loss = LossReason::kSessionClosed;  // if it is `lost`
   // Its client was notified of its loss. It stays until the client acknowledges that, or until
   // `lease_end`.
@@ -74,7 +75,8 @@ struct Hold {
   bool contended : 1 = false;   // its client was notified that the key has a waiter
   bool partial : 1 = false;     // part of an incomplete AcquireAll, so its client does not know it
   bool taken_over : 1 = false;  // by a resume; the store corrects its note and its age
-  bool reentered : 1 = false;   // so the store's older data may show another count
+  // It was re-entered, so the store's older data may show another count.
+  bool reentered : 1 = false;
 
   // ---- Written by releases.cc
   bool outermost_released : 1 = false;  // the latest release was not `nested`

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Records the life of a hold in the engine's telemetry. Each hold gets one history event, for the
-// first end that is reported. Partial holds of an AcquireAll get none: no client knows of them.
+// Records the events of a hold in the engine's telemetry: its metrics and the key's history. Each
+// hold gets one history event, for the first end that is reported. The holds of an incomplete
+// AcquireAll get none, because no client knows of them.
 #pragma once
 
 #include "src/engine/api/history_event.h"
@@ -23,17 +24,17 @@ inline void RecordRenewed(const Hold& hold, const Environment& env) {
 }
 
 void RecordLost(Hold& hold, LossReason reason, const Environment& env);
-// The same in two halves, for a report that has to wait.
+// RecordLost() in two steps, for a loss whose report waits for proof (holding/loss_reports.h).
 HistoryEvent LossEventOf(const Hold& hold, LossReason reason, BootTime at);
 void RecordLost(const HistoryEvent& loss, const Environment& env);
 
-// Its client has acknowledged a loss, or ended the session. Clients stop by their own clock shortly
-// before a hold runs out, so such a hold counts as having run out, and any other one as
-// `otherwise`.
+// The reason to record when the hold's client has acknowledged a loss, or ended the session.
+// Clients stop by their own clock shortly before a hold runs out. So such a hold counts as having
+// run out, and any other one gets the reason `otherwise`.
 LossReason ReasonForGivingUp(const Hold& hold, LossReason otherwise, const Environment& env);
-// This daemon stops serving it, though it was neither released nor lost.
+// This daemon stops serving the hold, though it was neither released nor lost.
 void RecordAbandoned(Hold& hold, const Environment& env);
-// Its record is about to be deleted. Unless another end was recorded, it was released.
+// The hold's record is about to be deleted. Unless another end was recorded, it was released.
 void RecordDropped(Hold& hold, const Environment& env);
 
 // The grant of a hold that is still open.

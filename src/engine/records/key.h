@@ -3,8 +3,9 @@
 // The record of a key that is held or wanted at this daemon. Each part keeps its state for the key
 // here, so that one lookup finds all of it. core/keys.h has the table.
 //
-// Most keys are only held, and there may be a million of them. So everything but the holds is in a
-// KeyWork, which is allocated on the first write and freed when the key is quiet again.
+// Most keys are quiet, which means only held, and there may be a million of them. So everything but
+// the holds is in a KeyWork, which is allocated on the first write and freed when the key is quiet
+// again.
 #pragma once
 
 #include <list>
@@ -23,17 +24,18 @@ namespace holdfast::engine {
 struct Hold;
 struct Waiter;
 
-// What happened to the key during the current input. See core/agenda.h.
+// The key's marks on the agenda, the list of follow-up work for the current input (core/agenda.h).
 struct KeyAgenda {
-  bool listed = false;
+  bool listed = false;  // it is on the agenda
   bool may_be_free = false;
-  bool head_gone = false;
+  bool head_gone = false;  // its first waiter has left
 };
 
 // The key's pending requests to the store, in the order in which they are sent.
 struct RequestQueue {
   RequestList list;
-  // Probes. There may be very many, so they wait until `list` is empty.
+  // Probes, by which waiters behind the first ask whether they can re-enter. There may be very
+  // many, so they wait until `list` is empty.
   RequestList low_priority;
   std::unique_ptr<const StoreFailure> last_failure;  // null: the last request succeeded
   uint32_t refusals = 0;                             // in a row, for the backoff
@@ -51,7 +53,8 @@ struct ReportedHolders {
   bool seen_taken = false;
 };
 
-// This daemon's standing in the wait queue that all daemons share.
+// This daemon's entries in the key's wait queue in the store, which all daemons share
+// (waiting/shared_queue.h).
 struct SharedQueueState {
   uint32_t barging = 0;          // how many barging waiters there are; they share one entry
   bool in_shared_queue = false;  // that entry may exist

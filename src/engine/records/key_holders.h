@@ -19,8 +19,8 @@ std::vector<HolderState> HoldersOf(const Key& key, const Environment& env);
 
 // The store has granted the key or found it busy (true), or has failed (false).
 void NoteTaken(Key& key, bool taken);
-// Whether a waiter may get the response that the key is busy. Without the store's word, an outage
-// would look the same.
+// Whether a waiter may get the response that the key is busy. That needs a recent response from the
+// store, because an outage must not be reported as a busy key.
 bool IsKnownTaken(const Key& key, BootTime now);
 
 }  // namespace holdfast::engine

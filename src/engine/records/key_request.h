@@ -28,7 +28,7 @@ enum class AttemptKind {
 struct AcquireAttempt {
   AttemptKind kind = AttemptKind::kTry;
   Waiter* waiter = nullptr;  // null: the waiter has gone since
-  Place place = {};          // its entry in the shared queue, as sent
+  Place place = {};          // its entry in the store's wait queue, as sent
   QueueAction queue = QueueAction::kNone;
 };
 
@@ -48,7 +48,7 @@ struct UndoGrant {
   bool granted = false;  // the store has confirmed the grant; otherwise the outcome is unknown
 };
 
-// Leaves the shared queue, or passes on a key that another daemon has not claimed.
+// Leaves the store's wait queue, or passes on a key that another daemon has not claimed.
 struct PassOn {
   Place place;
   PassOnOp::Kind kind = PassOnOp::Kind::kLeave;
@@ -64,9 +64,10 @@ struct KeyRequest {
   uint64_t id = 0;               // the StoreRequest that is in flight for it, or 0
   BootTime sent;                 // when it was last sent
   bool maybe_applied = false;    // the store may have applied it when it was sent before
-  // A release is dropped at this time, when its hold has expired in the store. It is kept for as
-  // long as the hold has a record. An attempt is restarted under a new hold id, because the hold
-  // that it may have created is about to expire, and a repeat would reuse that hold's id.
+  // When the request becomes stale. A release is then dropped, because its hold has expired in the
+  // store; but it is kept for as long as the hold has a record. An attempt is restarted under a new
+  // hold id, because the hold that it may have created is about to expire, and a repeat would reuse
+  // that hold's id.
   BootTime drop_at = BootTime::Infinite();
 
   bool in_flight() const { return id != 0; }

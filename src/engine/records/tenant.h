@@ -19,7 +19,8 @@ struct Tenant {
   Quotas quotas;
   // ---- Written by sessions.cc
   size_t sessions = 0;
-  absl::btree_set<uint64_t> stationary_sessions;  // the ids of the stationary ones
+  // The ids of those that serve holds of the HTTP API.
+  absl::btree_set<uint64_t> stationary_sessions;
   // ---- Written by holds.cc
   size_t session_holds = 0;
   // ---- Written by usage_tracker.cc

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The record of an acquire that has no response yet. A try-acquire is a waiter too, for as long as
-// the store takes.
+// The record of an acquire that has no response yet, called a waiter. A try-acquire is a waiter
+// too, for as long as the store takes. An attempt is one request to the store on a waiter's behalf
+// (key_request.h).
 #pragma once
 
 #include <list>
@@ -23,7 +24,7 @@ struct Waiter {
   // ---- Written by acquires.cc, acquire_sets.cc, wait_queue.cc
   LocalId id = 0;
   Acquire command;
-  SharedText op_id;
+  SharedText op_id;             // lets the store recognize a repeat of this command
   absl::Duration lease;         // the command's, or the default
   absl::Duration max_hold;      // the same; infinite: none
   LocalId session = 0;          // 0: a sessionless lock
@@ -34,7 +35,7 @@ struct Waiter {
   bool owner_is_new = false;    // the daemon made the owner for this request, so it holds nothing
   bool reenters = false;        // its owner held the key at this daemon when it arrived
   bool of_set = false;          // it is one key of an AcquireAll
-  bool set_holds_some = false;  // which holds other keys meanwhile
+  bool set_holds_some = false;  // that AcquireAll holds other keys meanwhile
   bool of_resumed_session = false;  // the store may know the owner's hold under an earlier epoch
   // A retry of a sessionless command that has run before, so it only reads the grant again.
   bool replay_only = false;
@@ -42,8 +43,8 @@ struct Waiter {
   SharedText replayed_hold;      // otherwise the hold id of that grant
 
   Callers callers;
-  SharedText log_key;  // empty: the command has no `command_id`
-  uint64_t digest = 0;
+  SharedText log_key;   // its key in core/command_log.h; empty: the command has no `command_id`
+  uint64_t digest = 0;  // of the command's fields, which a retry must match
   BootTime began;
   BootTime deadline;
   BootTime timer_at = BootTime::Infinite();
@@ -56,7 +57,7 @@ struct Waiter {
   // ---- Written by key_requests.cc
   absl::InlinedVector<RequestIt, 2> requests;  // its attempts among the key's requests
   // ---- Written by shared_queue.cc
-  bool in_shared_queue = false;  // FIFO: its own entry may exist
+  bool in_shared_queue = false;  // FIFO: its own entry in the store's wait queue may exist
   bool blocks_joiners = false;   // it waits for another mode, so the store lets no new holder join
   // ---- Written by admission.cc
   bool is_trying = false;         // its attempt at the store counts against its session's holds
@@ -67,11 +68,11 @@ struct Waiter {
   // ---- Written by watch_publisher.cc
   bool published = false;  // watchers were notified that it waits
 
-  // Whether it is a client's acquire, and not a part of a set or a replay.
+  // Whether it is a client's own acquire, and neither one key of an AcquireAll nor a replay.
   bool is_whole_request() const { return !of_set && !replay_only; }
   bool waits() const { return command.wait > absl::ZeroDuration(); }
-  // Whether it can be part of a deadlock: its owner may hold other keys while it waits. A set that
-  // holds keys releases them by itself, and a re-entry passes the queue.
+  // Whether it can be part of a deadlock: its owner may hold other keys while it waits. An
+  // AcquireAll that holds keys releases them by itself, and a re-entry passes the queue.
   bool may_block() const {
     return waits() && queued && !owner_is_new && !set_holds_some && !reenters;
   }

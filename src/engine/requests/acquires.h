@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The first half of an acquire: validates the command, recognizes a retry, checks the limits, and
-// queues a waiter with its first attempt. grants.h handles the store's response.
+// The first half of an acquire: validates the command, recognizes a retry, and checks the limits.
+// It then adds a waiter, the record of an unanswered acquire, to the key's wait queue, and queues
+// the waiter's first attempt, its request to the store. grants.h handles the store's response.
 #pragma once
 
 #include <memory>
@@ -28,7 +29,9 @@ class Acquires {
   // Whether a new request for `keys` keys may begin. If not, it has been refused: the daemon
   // drains, or its caller is over its rate quota.
   bool Admit(const CommandHead& head, const SharedText& ns, size_t keys);
-  // To be called for every acquire, repeated or not. An error refuses one that is not in the
+  // Notes a re-entry that arrives before its session's resume is confirmed. Call it for every
+  // acquire, repeated or not. It returns an error if such a re-entry has also come on another
+  // stream with the same secret. The caller must then refuse the acquire unless it is in the
   // command log: it may be the late copy of a refused re-entry, whose grant no client would
   // release.
   absl::Status NoteReentry(Session* session, const KeyName& name, const SharedText& owner);

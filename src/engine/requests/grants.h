@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The second half of an acquire: the store's response to an attempt. The waiter gets its grant,
-// goes on waiting or is refused. A grant that is no longer wanted, or that came too late to be
-// valid, is undone. acquires.h has the first half.
+// The second half of an acquire: handles the store's response to an attempt, the request that was
+// sent for a waiter. The waiter gets its grant, goes on waiting or is refused. A grant that is no
+// longer wanted, or that came too late to be valid, is undone. acquires.h has the first half.
 #pragma once
 
 #include "src/base/store_types.h"
@@ -45,7 +45,8 @@ class Grants {
   void Deliver(const Waiter& waiter, const KeyRequest& request, const Granted& granted);
   // Decides when the key's other waiters try next.
   void ScheduleWaiters(Key& key, const SharedText& owner, const Granted& granted);
-  // Another owner in place of a hold of this daemon suggests a release elsewhere. A renewal checks.
+  // If the store shows another owner in place of a hold of this daemon, that hold may have been
+  // released at another daemon. A renewal checks that.
   void CheckDisplaced(Key& key, const Busy& busy);
   void OnBusy(Key& key, const KeyRequest& request, Busy busy);
   void OnGrace(Key& key, const KeyRequest& request, absl::Duration remaining);

@@ -37,7 +37,7 @@ class Releases {
 
   // The response to a ReleaseOne.
   void OnReleased(Key& key, const KeyRequest& request, const StoreReply& reply);
-  // The response to a Cleanup or an UndoGrant.
+  // The response to a release that no client asked for (Cleanup), or to the undo of a grant.
   void OnCleanup(Key& key, const KeyRequest& request, const StoreReply& reply);
 
  private:

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Handles a command that arrives again under the same `command_id`. The retry gets the response
-// from the command log, or joins its first copy if that is still in progress. Only the store knows
-// the state of a sessionless lock, so the caller of this class asks there.
+// Handles a command that arrives again under the same `command_id`, so that it takes effect only
+// once. The retry gets the response from the command log (core/command_log.h), or joins its first
+// copy if that is still in progress. Only the store knows the state of a sessionless lock, so for
+// such a lock the user of this class must ask the store.
 #pragma once
 
 #include <cstdint>

@@ -1,7 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// When a session ends, and what becomes of its holds. They are released at once if the client
-// closed the session or is known to be gone, and otherwise when it can no longer rely on them.
+// Decides when a session ends, and what becomes of its holds. They are released at once if the
+// client closed the session or is known to be gone, and otherwise when it can no longer rely on
+// them. To abandon holds is to leave them in the store until their leases end.
+//
+// In the table, a session is unconfirmed from a resume until its client uses the new stream; the
+// client may have made several attempts (src/base/epoch.h). A session survives breaks if it has the
+// "resume" feature. It outlives its stream if it has that feature or a reconnect grace, or is
+// unconfirmed.
 //
 // | Cause       | Session                        | Outcome | Why                                 |
 // | ----------- | ------------------------------ | ------- | ----------------------------------- |
@@ -61,17 +67,19 @@ absl::Status EndStatus(EndCause cause);
 // the stream is proved intact.
 bool ReliesOnLeases(const Session& session);
 
-// Until when such a client may rely on a hold with these two ends.
+// Until when such a client may rely on a hold whose lease and max hold end at these times.
 BootTime ReliedUntil(const Session& session, StreamEnd how, BootTime lease_end,
                      BootTime max_hold_end);
 
-// Whether the grant may have crossed the end of its stream. A daemon that wakes from a pause grants
-// what its client has given up on, and only then notices that the client has left. Nobody would
-// release such a hold, so it does not outlast its lease as that of a stalled process does.
+// Whether the client may never have received a grant, because it was made just before the stream
+// ended. A daemon that wakes from a pause grants what its client has given up on, and only then
+// notices that the client has left. No client would release such a hold. So it must not be kept
+// beyond its lease, as the hold of a stalled process is.
 bool MayBeUnreceived(const Session& session, BootTime granted);
 
 // For a session that has timed out: whether its client had probably left before the grant. A client
-// leaves a silent daemon, and repeats its acquires at another. The first can still grant them.
+// leaves a silent daemon, and repeats its acquires at another. The first daemon can still grant
+// them.
 bool WasGrantedToNobody(const Session& session, BootTime granted);
 
 }  // namespace holdfast::engine

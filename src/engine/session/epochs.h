@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The epochs that this daemon uses for a session. src/base/epoch.h has the arithmetic and its
-// reasons.
+// The epochs that this daemon uses for a session. An epoch is a number that each store request
+// carries and that each resume raises. The store ignores a request with a lower epoch than the
+// hold's, which keeps the session's previous daemon from changing its holds. src/base/epoch.h has
+// the arithmetic and its reasons. The epoch in use after each step is:
 //
 //   open:     the epoch of the first secret
 //   resume:   a tentative epoch, shared by all attempts that present the same secret
@@ -46,7 +48,8 @@ class Epochs {
   // For releases that the client did not ask for. Until the client confirms, they cannot reach a
   // hold that a resume has taken over.
   uint64_t cleanup() const { return CleanupEpoch(current_); }
-  // For a queued request that was made under `epoch`. One of an earlier record keeps its own.
+  // The epoch to send for a queued request that was made under `epoch`. A request from an earlier
+  // record of the session keeps its own.
   uint64_t Latest(uint64_t epoch) const { return first_ <= epoch ? current_ : epoch; }
 
   bool confirmed() const { return !IsTentative(current_); }
@@ -55,6 +58,7 @@ class Epochs {
   // Another daemon may have acquired or renewed holds for the session.
   bool resumed() const { return resumed_; }
   bool began_with_resume() const { return IsTentative(first_); }
+  // Whether the epoch has changed since this record was created.
   bool raised() const { return current_ != first_; }
 
   // ---- How a resume that presents a secret with this epoch relates to the record

@@ -43,15 +43,17 @@ class HealthReports {
   void OnKeyReply(const Key& key, const StoreReply& reply);
   // After each input.
   void NoteStoreRequests();
-  // One step of the task kReportHealth. False: it is done.
+  // One step of the deferred task kReportHealth, which reports to every subscriber. False: it is
+  // done.
   bool ContinueReport(DeferredTask& task);
 
  private:
   struct Subscriber {
     HealthStatus reported = HealthStatus::kServing;
-    BootTime next_progress;      // of a resume
-    LocalId failed_key = 0;      // the last one that the store could not serve
-    BootTime unreachable_until;  // it counts as such until then, even if nothing waits for it
+    BootTime next_progress;  // of a resume
+    LocalId failed_key = 0;  // the last one that the store could not serve
+    // That failure counts until then, even if nothing waits for the key.
+    BootTime unreachable_until;
     BootTime timer_at = BootTime::Infinite();
   };
 
@@ -68,7 +70,7 @@ class HealthReports {
   absl::btree_map<uint64_t, Subscriber> subscribers_;  // by channel
   BootTime awaiting_store_since_ = BootTime::Infinite();
   BootTime silence_timer_at_ = BootTime::Infinite();
-  BootTime recovering_until_;
+  BootTime recovering_until_;  // until then, this daemon does not offer itself to clients
   bool has_lost_store_ = false;
 };
 

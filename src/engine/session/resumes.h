@@ -2,10 +2,12 @@
 //
 // Resumes a session on a new stream, at the same daemon or at another one.
 //
-// The client names its holds. Each is taken over and renewed in the store under the attempt's
-// tentative epoch, which fences out the previous daemon, and `opened` reports the results. When the
-// client confirms, the holds move to a greater epoch, which fences out its abandoned attempts
-// (src/base/epoch.h). A hold that the store has lost is reclaimed from the client's grant.
+// The client names its holds. Each is taken over: it is renewed in the store under a greater epoch,
+// the number by which the store refuses the requests of the previous daemon (src/base/epoch.h). The
+// event `opened` reports the results. That epoch is tentative, because the client may have made
+// several attempts to resume. When the client confirms this one, the holds move to a still greater
+// epoch, which fences out the others. A hold that the store has lost is reclaimed from the client's
+// grant.
 //
 // A session that returns to the same daemon keeps its queue entries and recorded responses. What
 // the client neither names nor sends again is released when the command Resumed arrives.
@@ -48,7 +50,8 @@ class Resumes {
   void OnTakenOver(const ForTakeOver& asked, BootTime sent, const StoreReply& reply);
   void OnDetails(const ForDetails& asked, const StoreReply& reply);
 
-  // One step of the task kResumed. False: it is done.
+  // One step of the deferred task kResumed, which cancels and releases what the client does not
+  // know of. False: it is done.
   bool ContinueCleanup(DeferredTask& task);
 
   // The session of each takeover in flight.
@@ -78,8 +81,8 @@ class Resumes {
   absl::Status CheckTakeOver(const Session& session, const KnownHold& known) const;
   void RecordTakeOver(Session& session, const KnownHold& known, const Granted& granted,
                       BootTime sent);
-  // A renewal reveals a force-release by a shorter max hold. In the last lease it cannot, so this
-  // reads the hold.
+  // A renewal reveals a force-release by a shorter max hold. It cannot if the lease already reaches
+  // the max hold, so this reads the hold.
   void CheckIfRevoked(const Hold& hold, HoldCheck&& check);
   // Removes the check and returns its session. Null: the stream that waited for it has gone.
   Session* TakeCompleted(uint64_t number, HoldCheck* check);

@@ -37,7 +37,8 @@ namespace holdfast::engine {
 
 using IdSet = absl::btree_set<LocalId>;
 
-// What the client was promised by `opened`. A value never changes; a resume replaces it.
+// What the daemon promised the client in `opened`, the response that opens or resumes a session. A
+// value never changes; a resume replaces it.
 class SessionTerms {
  public:
   SessionTerms(const OpenSession& command, const EngineOptions& options);
@@ -51,10 +52,12 @@ class SessionTerms {
   // How long the session outlives its stream without `survives_breaks`.
   absl::Duration reconnect_grace() const { return reconnect_grace_; }
   bool has_grace() const { return reconnect_grace_ > absl::ZeroDuration(); }
-  // It can leave a draining daemon with its holds.
+  // The session can leave a draining daemon with its holds.
   bool detachable() const { return detachable_; }
-  // A broken stream is silence, and ends nothing.
+  // The "resume" feature: a broken stream counts as silence, and does not end the session.
   bool survives_breaks() const { return survives_breaks_; }
+  // The server has opened the session for one hold of the HTTP API, and pings in the client's
+  // place.
   bool stationary() const { return stationary_; }
   // The client's process; null unless the connection is direct.
   const DirectPeer* direct() const { return direct_.get(); }
@@ -81,7 +84,8 @@ struct ResumeProgress {
 // When a session lost its stream.
 struct Disconnect {
   BootTime at;
-  uint32_t store_generation = 0;  // Environment::store_generation at that time
+  // Environment::store_generation, the count of data losses, at that time.
+  uint32_t store_generation = 0;
 };
 
 namespace session_state {
@@ -104,7 +108,7 @@ struct Detached {
 };
 // It counts as ended, and a deferred task disposes of its waiters and holds.
 struct Ending {
-  uint64_t channel = 0;  // 0: it has had no stream `since`
+  uint64_t channel = 0;  // 0: the session has had no stream from `since` on
   Disconnect since;
   absl::Status status;        // for its stream
   bool leaves_holds = false;  // its client may be alive, so its holds are left to their leases
@@ -144,13 +148,14 @@ struct Session {
 
   BootTime opened;
   BootTime last_ping;
-  // What a network or a pause has held back arrives in one burst.
+  // Pings that a network or a pause has delayed arrive in one burst, so they do not show that the
+  // client is still there. Pings within this time count as one burst.
   static constexpr absl::Duration kBurstTime = absl::Milliseconds(250);
-  BootTime burst_start;   // of the last pings
-  BootTime before_burst;  // the ping before those
+  BootTime burst_start;   // when the latest burst of pings began
+  BootTime before_burst;  // the last ping before that burst
   // Until when a silent client may rely on its holds regardless of the ttl. Reset by a ping.
   std::optional<BootTime> relied_until;
-  BootTime leases_relied_until;  // the same, without the allowance for a stall
+  BootTime leases_relied_until;  // the same, without the extra time that a stalled process gets
   BootTime timer_at = BootTime::Infinite();
   EarlyReentry early_reentry;
 
@@ -199,13 +204,14 @@ struct Session {
   // For a release that its client did not ask for.
   uint64_t cleanup_epoch() const { return epochs.cleanup(); }
 
-  // ---- What other daemons may have done for it
+  // ---- What other daemons may have done for the session
 
   // Another daemon may serve it later, so the store must record what happens to its holds.
   bool resumable() const { return terms.detachable() || terms.has_grace(); }
   // Another daemon may have acquired or renewed holds for it.
   bool resumed() const { return epochs.resumed(); }
-  // False while another attempt to resume it may be the one that its client uses.
+  // False from a resume until the client uses its stream. Meanwhile another attempt to resume may
+  // be the one that the client uses.
   bool confirmed() const { return epochs.confirmed(); }
   // Its client may rely on its holds without this stream, and may be at another daemon already. A
   // session that is only detachable does so until it confirms its resume.
@@ -227,7 +233,8 @@ struct Session {
   // Whether Hold::client_count is exact. Before the confirmation, another attempt may have given
   // the client a grant.
   bool KnowsClientCounts() const { return resumed() && confirmed(); }
-  // An abandoned resume may have repeated a refused re-entry at another daemon.
+  // Whether the store's count of a hold may be too high, because an abandoned attempt to resume may
+  // have repeated a refused re-entry at another daemon.
   bool MayHaveSurplusCounts() const { return early_reentry.channel != 0; }
   // Whether a drain can leave it to the next daemon with its holds.
   bool CanMove() const;
@@ -240,7 +247,7 @@ struct Session {
   absl::Duration default_lease() const { return terms.lease(); }
   SessionOpened Describe() const;
   SessionState Report(BootTime now) const;
-  // Tells its commands from those of other sessions in the command log.
+  // Distinguishes its commands from those of other sessions in the command log.
   SharedText CommandScope() const;
 
  private:

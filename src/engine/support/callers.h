@@ -58,7 +58,7 @@ T ResponseFor(const Caller& caller, T response, BootTime sent) {
   return response;
 }
 
-// Finds the waiter or set that a caller waits for: by its request, to cancel it, and by its
+// Finds the waiter or AcquireAll that a caller waits for: by its request, to cancel it, and by its
 // channel, to clean up when a call ends.
 class CallerIndex {
  public:

@@ -49,15 +49,17 @@ struct Environment {
   bool store_up = false;
   StoreFailure store_down{StoreFailureKind::kUnreachable, false, ""};  // why it is not up
   uint64_t store_connection = 1;  // increases at each disconnect, which ends all subscriptions
-  uint32_t store_generation = 1;  // increases whenever the store may have lost holds
-  size_t store_window = 0;        // StoreEvent::window
+  // Counts data losses: increases whenever the store may have lost holds.
+  uint32_t store_generation = 1;
+  size_t store_window = 0;  // how many acquires and releases may be in flight; 0: no limit
   BootTime grace_until;
 
   // Set by Watchdog when renewals run late. Until then new locks may be refused.
   BootTime overloaded_until;
   // Set by Holds. Until then a client may rely on a hold that this daemon no longer serves.
   BootTime abandoned_until;
-  // Set by Drainer. Waiters and sets with an id up to `drained_up_to` must not be granted.
+  // Set by Drainer, at the daemon's shutdown. Waiters and AcquireAll requests with an id up to
+  // `drained_up_to` must not be granted.
   bool draining = false;
   LocalId drained_up_to = 0;
 

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The keys whose next request waits for room in the store's window. Sessions are served
-// round-robin, so a burst from one delays only that one. Within a session, releases go before
-// acquires. All sessionless requests count as one session.
+// Decides which key's request goes to the store next, while the store's limit on requests in flight
+// (its window) is reached. Sessions are served round-robin, so a burst from one delays only that
+// one. Within a session, releases go before acquires. All sessionless requests count as one
+// session.
 #pragma once
 
 #include <deque>

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A map from increasing ids to records, made for records that mostly end soon. A record is stored
-// in an array, at the slot that the low bits of its id select. If it is still there when a later id
-// needs the slot, it moves to a hash map.
+// A map from increasing ids to records that is faster than a hash map if most records end soon. A
+// record is stored in an array, at the slot that the low bits of its id select. If it is still
+// there when a later id needs the slot, it moves to a hash map.
 #pragma once
 
 #include <bit>

@@ -1,8 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The soonest lease ends of one session's holds, by lease class, so that a pong costs the same
-// however many locks the session holds. Holds are counted in buckets a small fraction of their
-// lease wide. A reported end is never later than the true one, and earlier by at most that width.
+// Tracks when the leases of one session's holds end. Each pong tells the client how long its holds
+// stay valid, and with this index a pong costs the same however many locks the session holds.
+//
+// Holds with similar leases form a lease class, and a pong reports the earliest end in each class,
+// so that a short lease does not limit a long one. Holds are counted in buckets a small fraction of
+// their lease wide. A reported end is never later than the true one, and earlier by at most that
+// width.
 #pragma once
 
 #include <cstdint>
@@ -31,8 +35,8 @@ class LeaseEnds {
   void Remove(const Entry& entry);
   // Sets the validity in the response to a ping that was received at `received`.
   void Report(BootTime received, Pong* pong) const;
-  // When the first lease that is still renewed has only half left. Its renewal is due at two
-  // thirds.
+  // The first time at which a lease that is still renewed has only half left. Its renewal is late
+  // then, because it is due when two thirds are left.
   BootTime FirstLateRenewal() const;
 
  private:

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The engine's timers. A record has at most one, and stores in a `timer_at` field when it fires.
+// The engine's timers. A record has at most one, and keeps the time at which it fires in a
+// `timer_at` field.
 //
 // Arming a timer only ever moves it earlier. If a deadline moves later, the timer fires early and
 // its handler arms it again. Most deadlines move later many times, and this makes that free.
@@ -39,7 +40,7 @@ enum class TimerKind : uint8_t {
 struct Timer {
   TimerKind kind = TimerKind::kSession;
   LocalId id = 0;       // of the record; 0 if the kind has only one timer
-  LocalId session = 0;  // for the round-robin; timers without a session share one place in it
+  LocalId session = 0;  // for the round-robin; all timers without a session count as one
 };
 
 class Timers {

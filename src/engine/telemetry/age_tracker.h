@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Counts records by the time at which they began, so that the oldest is known without a scan.
+// Tracks the age of the oldest hold or waiter, for the metrics. It counts records by the time at
+// which they began, in slots of about 0.3 s, so that the oldest is known without a scan.
 #pragma once
 
 #include <cstddef>

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Recent events of this engine, in memory. Grants and releases, incidents (losses, force-releases)
-// and store events each have a ring of their own, so that traffic cannot evict the reason of a
-// loss.
+// The recent events of this engine, in memory, from which an inspection shows a key's history.
+// Grants and releases, incidents (losses, force-releases) and store events each have a ring buffer
+// of their own, so that traffic cannot evict the reason of a loss.
 #pragma once
 
 #include <cstddef>

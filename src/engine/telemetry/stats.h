@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What an engine has counted since it started. Plain values, copied out when somebody asks.
-// docs/monitoring.md defines each of them as a metric.
+// What an engine has counted since it started. These are plain values, which a reader gets as a
+// copy. docs/monitoring.md defines each of them as a metric.
 #pragma once
 
 #include <array>
@@ -92,7 +92,8 @@ struct Stats {
   std::vector<NamespaceStats> namespaces;
   StoreStats store;
   RenewalStats renewals;
-  KeyName crowded_key = {};  // where a waiter last joined such a queue; empty: nowhere yet
+  // The key whose queue of that length a waiter last joined; empty: none yet.
+  KeyName crowded_key = {};
   RevocationStats revocations = {};
 };
 

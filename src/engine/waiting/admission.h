@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Admission control: the limits on waiters and holds of a session, a connection, a tenant and the
-// whole daemon. A request that is over a limit is refused before the store is asked. An attempt at
-// the store counts as the hold that it may become.
+// Admission control: enforces the limits on waiters and holds of a session, a connection, a tenant
+// (an identity of the access policy) and the whole daemon. A request that is over a limit is
+// refused before the store is asked. An acquire that is in flight at the store, here called a try,
+// counts as the hold that it may become.
 #pragma once
 
 #include "absl/status/status.h"
@@ -35,8 +36,9 @@ class Admission {
   // The waiter's attempt counts as a hold from BeginTry to EndTry.
   void BeginTry(Waiter& waiter);
   void EndTry(Waiter& waiter);
-  // A takeover counts as a try, but is exempt from quotas and overload: its hold exists already.
-  // After an error it has not begun. The session may be gone by the end.
+  // The takeover of a hold by a resume counts as a try, but is exempt from quotas and overload,
+  // because its hold exists already. After an error it has not begun. The session may be gone by
+  // the time of EndTakeOver.
   absl::Status BeginTakeOver(Session& session);
   void EndTakeOver(LocalId session);
   // A waiter that found its key busy counts against its tenant's quota until EndWait.
@@ -52,7 +54,8 @@ class Admission {
   // Checks the tenant's quota and the limit on sessionless locks.
   absl::Status QuotaToHold(const Waiter& waiter, bool count_tries) const;
   bool Reenters(const Waiter& waiter) const;
-  // As a nested `holdfast run` does. Linear in the key's holds, so asked only before a refusal.
+  // Whether the owner holds the key through another session, as with a nested `holdfast run`. It is
+  // linear in the key's holds, so it is asked only before a refusal.
   bool ReentersAnotherSession(const Waiter& waiter) const;
 
   Context& ctx_;

@@ -3,8 +3,8 @@
 // Detects cycles of owners that wait for each other's keys, and refuses the newest waiter of each.
 //
 // An owner stands for one call chain, so it releases nothing while it waits. A hold that was seen
-// after its owner began to wait therefore still exists. An older report is read again from the
-// store before a waiter is refused.
+// after its owner began to wait therefore still exists. If a cycle depends on a hold that was seen
+// earlier, the key's holders are read again from the store before a waiter is refused.
 //
 // All searches within kDeadlockSpan visit at most kMaxDeadlockVisits waiters together, so that one
 // client cannot stall the others. The remaining searches move to the next span.
@@ -43,7 +43,7 @@ class Deadlocks {
   void RequestHolders(Key& key);
   // A busy response names only some holders of a crowded key, so the rest are read now and then.
   void RequestAllHolders(Key& key);
-  // The visits that remain in this span.
+  // How many more waiters the searches may visit in the current kDeadlockSpan.
   size_t* Budget();
   // Postpones the search of the owner's waiters, from the id `from` on, to the next span.
   void Suspect(const SharedText& owner, LocalId from);

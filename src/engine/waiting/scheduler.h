@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Decides when a key's first waiter tries to acquire it, and sends the key's requests to the store.
-// Other parts only queue requests and note changes on the agenda. Settle acts on them.
+// Other parts only queue requests (records/key_request.h) and note changed keys on the agenda, the
+// list of follow-up work for the current input. Settle acts on each of those keys.
 //
 //  * A key has one request in flight. The exception is a handoff: the first waiter's attempt goes
 //    with a release, and the store applies both atomically.
 //  * Only the first waiter tries for a free key. It tries when the store announces a release, and
-//  at
-//    its retry time, because an announcement can be lost.
+//    at its retry time, because an announcement can be lost.
 //  * A request that fails for a temporary reason blocks its key, and is repeated with backoff.
 #pragma once
 
@@ -35,7 +35,7 @@ class Scheduler {
 
   // Lets the first waiter try if it should, sends what can be sent, and deletes an idle key.
   void Settle(const Agenda::DueKey& due);
-  // Sends the requests that waited for room in the store's window.
+  // Sends the requests that waited because the store's limit on requests in flight was reached.
   void SendQueued();
 
   // ---- The response to a KeyRequest. The part that handles it runs between these two calls.
@@ -59,7 +59,7 @@ class Scheduler {
   void OnSubscribed(LocalId key, const StoreReply& reply);
   bool IsSubscribed(const Key& key) const;
 
-  // Fails the key's try-acquires, except for one whose attempt is in flight.
+  // Fails the key's acquires that do not wait, except for one whose attempt is in flight.
   void FailTriesThatDoNotWait(Key& key, const absl::Status& status);
 
  private:

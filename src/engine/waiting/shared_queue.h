@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Fairness between daemons. The store keeps one wait queue for each key, which all daemons share.
-// This part tracks this daemon's entries in it (Place), and keys that are reserved for other
-// daemons.
+// Keeps waiting fair between daemons. The store has one wait queue for each key, the shared queue,
+// which orders the daemons. A released key is reserved for the daemon whose entry is first, and
+// that daemon must claim it in time. This part tracks this daemon's entries (Place), and passes on
+// a key that another daemon has not claimed.
 //
-// A FIFO waiter has an entry of its own, and all barging waiters of a daemon share one. The order
-// of this daemon's own waiters is in wait_queue.h.
+// A FIFO waiter has an entry of its own, and all barging (non-FIFO) waiters of a daemon share one.
+// The order of this daemon's own waiters is in wait_queue.h.
 #pragma once
 
 #include "src/base/store_types.h"
@@ -22,7 +23,7 @@ class SharedQueue {
   void Join(Waiter& waiter);
   void Leave(Waiter& waiter);
 
-  // The waiter's next attempt, with what it does in the shared queue.
+  // The waiter's next request to the store, with what it does in the shared queue.
   AcquireAttempt ForAttempt(Waiter& waiter, AttemptKind kind) const;
   // The attempt was not granted, or its outcome is unknown. So the entry that it asked for may
   // exist.

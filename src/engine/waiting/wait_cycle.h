@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The search for a cycle in the wait-for graph. It is a pure function: the caller supplies the
-// edges.
+// Finds a deadlock: a cycle in the graph of which waiter waits for which owner (deadlocks.h). It is
+// a pure function: the caller supplies the edges.
 #pragma once
 
 #include <cstddef>

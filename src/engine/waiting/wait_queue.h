@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The table of waiters, each key's wait queue at this daemon, and the waiters' deadlines.
+// The table of waiters, each key's wait queue at this daemon, and the waiters' deadlines. A waiter
+// is an acquire that has no response yet (records/waiter.h).
 //
-// A waiter is deleted with its response. It then leaves the shared queue, and whatever its attempts
-// may have acquired is undone (KeyRequests::Abandon).
+// A waiter is deleted with its response. It then leaves the store's wait queue (shared_queue.h),
+// and whatever its requests to the store may have acquired is undone (KeyRequests::Abandon).
 //
 // Between two calls, each waiter has a key and at least one caller.
 #pragma once
@@ -36,6 +37,7 @@ class WaitQueue {
   // The owner's oldest waiter in the key's queue.
   Waiter* FirstOf(const Key& key, const SharedText& owner) const;
   const All& all() const { return waiters_; }
+  // How many waiters each connection has, so that the daemon's limit is shared fairly.
   const ConnectionShares& shares() const { return shares_; }
 
   // ---- Waiting
@@ -72,8 +74,8 @@ class WaitQueue {
   // that.
   void Expire(Waiter& waiter);
 
-  // Whether it came on a broken stream of a resumable session. Its client sends it again, maybe to
-  // another daemon, and may even have released the lock there already.
+  // Whether the waiter came on a broken stream of a resumable session. Its client sends the acquire
+  // again, maybe to another daemon, and may even have released the lock there already.
   bool IsOrphan(const Waiter& waiter) const;
   NotAcquired Refusal(const Waiter& waiter, NotAcquiredReason reason) const;
   // The response to a try-acquire that has other waiters in front of it.
