@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Keeps a daemon on one etcd cluster or ZooKeeper ensemble. A member that has lost its disk can
-// come back at its old address as a cluster of its own, while the others go on granting locks.
+// come back at its old address as a cluster of its own, while the others go on granting locks. A
+// daemon that used it would grant keys that are held. So the daemon pins (remembers) the id of its
+// cluster, and refuses servers that report another.
 //
 // Pure: no connection, no clock.
 #pragma once

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the stores' read-only checks share. Each store has a function that connects to its servers,
-// collects facts and judges them. It blocks, uses connections of its own, and may run on any
-// thread.
+// What the stores' diagnoses share. A diagnosis is a set of read-only checks of a store's setup,
+// whose findings `holdfast doctor` shows. Each store has a function that connects to its servers,
+// collects facts and judges them. That function blocks, uses connections of its own, and may run on
+// any thread.
 #pragma once
 
 #include <atomic>

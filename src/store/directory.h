@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A few tables of expiring entries beside the locks, in which the daemons on a store describe
-// themselves and their clients to each other. A write may be lost, and a read may be stale, so no
-// lock depends on them. The exception is kServerLists, which only a Redlock uses: each of its
-// servers runs reads and writes in order.
+// The directory is a few tables of expiring entries beside the locks, in which the daemons on a
+// store describe themselves and their clients to each other. With it, any daemon can report on the
+// others. A write may be lost, and a read may be stale, so no lock depends on it. The exception is
+// kServerLists, which only a Redlock uses: each of its servers runs reads and writes in order.
 //
 // Threading: as the store's. Each callback is called once, possibly from within the call, unless
 // the store stops first. Requests are sent with the store's next Flush() at the latest.
@@ -40,9 +40,10 @@ class Directory {
     };
     Kind kind = Kind::kPut;
     Table table = Table::kDaemons;
-    std::string name;          // letters, digits, '-' and '_'
-    std::string value;         // not empty
-    absl::Duration keep = {};  // at least; a store may take twice as long, or more, to forget it
+    std::string name;   // letters, digits, '-' and '_'
+    std::string value;  // not empty
+    // How long the entry stays at least; a store may take twice as long, or more.
+    absl::Duration keep = {};
   };
 
   struct Entry {

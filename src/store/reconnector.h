@@ -19,7 +19,7 @@
 
 namespace holdfast {
 
-// A little over a fifth of the longest lease, within which a store may answer.
+// How long a store may take to respond: a little over a fifth of the longest lease.
 absl::Duration ResponseTimeout(absl::Duration max_lease);
 
 // From this round trip time on, a store spends more resources to save round trips.
@@ -27,7 +27,8 @@ inline constexpr absl::Duration kSlowResponse = absl::Milliseconds(400);
 
 class Reconnector {
  public:
-  // A `turn` selects the server, modulo their number.
+  // The connection that is being managed. A `turn` is a counter that selects the server, modulo the
+  // number of servers.
   class Link {
    public:
     virtual ~Link() = default;
@@ -86,6 +87,7 @@ class Reconnector {
     size_t probes = 0;
     std::shared_ptr<void> probe = nullptr;
     bool probe_answered = false;
+    // The connection is given up at the next check, unless the response has come.
     bool last_look = false;
   };
 
@@ -100,8 +102,8 @@ class Reconnector {
   State state_ = State::kStopped;
   bool checking_ = false;
   size_t turn_ = 0;
-  size_t attempts_ = 0;  // since Healthy()
-  int64_t patience_ = 1;
+  size_t attempts_ = 0;   // since Healthy()
+  int64_t patience_ = 1;  // the factor by which timeout() is raised
   BootTime attempted_at_;
   BootTime next_probe_;
   Wait wait_;

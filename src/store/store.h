@@ -16,10 +16,9 @@
 //
 // Waiters and watchers get weaker guarantees. A fault there costs time, but never a second holder:
 //  * Wait queues: all daemons see one queue for each key, which changes atomically with the
-//  attempt.
-//    The queue is lost with the data, or after kLineExpiry without use. The entries of a daemon
-//    that is silent for kDaemonSilence are skipped. A waiter then loses its position at worst, and
-//    enters the queue again with its next attempt, within kWakeRetry.
+//    attempt. The queue is lost with the data, or after kLineExpiry without use. The entries of a
+//    daemon that is silent for kDaemonSilence are skipped. A waiter then loses its position at
+//    worst, and enters the queue again with its next attempt, within kWakeRetry.
 //  * Handoff: a release that frees the whole key also reserves it for the daemon whose entry is
 //    first, and wakes only that one. After kClaimTime the key is free, and kUnclaimed passes it on.
 //    All subscribers are woken if the queue is empty, if a permit or a reader has left, or if a
@@ -30,10 +29,9 @@
 //  * Watch events come once each, in the order of each key's changes. If some are lost, kNewsMissed
 //    comes in their place, and the watcher must list the keys again. An expiry may be reported only
 //    at the next request for its key, or when the watching daemon checks for it.
-//  * Audience: a watching daemon registers every kWatchRefresh, and that lasts for kWatchSpan.
-//  Other
-//    daemons learn of it with their next response (kAudience). Until then they may not publish the
-//    events that only they know (TellOp).
+//  * Whether any daemon watches: a watching daemon registers every kWatchRefresh, and that lasts
+//    for kWatchSpan. Other daemons learn of it with their next response (kAudience). Until then
+//    they may not publish the events that only they know (TellOp).
 //
 // Failures are responses (StoreFailure), never exceptions. Each request that HasAnswer() gets
 // exactly one response, and the requests for one key are applied in the order of their submission.
@@ -68,7 +66,7 @@ class StoreListener {
   virtual ~StoreListener() = default;
   virtual void OnStoreReply(StoreReply reply) = 0;
   virtual void OnStoreEvent(StoreEvent event) = 0;
-  // See ToldTogether.
+  // A batch of responses and events begins or ends. See ToldTogether.
   virtual void OnTogether(bool /*begins*/) {}
 };
 

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//
+// Parses the parts that the URLs of all stores have in common, and reads the files that they name.
 #pragma once
 
 #include <string>

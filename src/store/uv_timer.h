@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A libuv timer that closes itself: libuv keeps a handle until the loop has
-// seen its close, so the handle lives on the heap and outlasts its owner.
+// A one-shot libuv timer that closes itself when it is destroyed. libuv uses a handle until the
+// loop has processed its close, so the handle lives on the heap and outlasts its owner.
 #pragma once
 
 #include <uv.h>

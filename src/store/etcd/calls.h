@@ -28,7 +28,8 @@
 
 namespace holdfast::etcd {
 
-// Further calls wait here, so that none times out merely because the server has a long queue.
+// Further calls wait in the daemon, so that none times out merely because the server has a long
+// queue.
 inline constexpr size_t kMaxInFlight = 512;
 
 template <class Request, class Response>

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Writes records on one connection. Changes that arrive together share one etcd transaction,
-// because etcd spends far more time on a transaction than on its contents. Each change is a nested
-// transaction that succeeds or fails by itself.
+// Writes the records of keys to etcd, on one connection. A change is a compare-and-swap of one
+// record (src/store/versioned/record_service.h). Changes that arrive together share one etcd
+// transaction, because etcd spends far more time on a transaction than on its contents. Each change
+// is a nested transaction that succeeds or fails by itself.
 //
 // A transaction that is in flight when its connection breaks may still be applied later. To prevent
-// that, each transaction checks a fence: a key of this service that every new connection overwrites
+// that, each transaction checks a fence: a key of this daemon that every new connection overwrites
 // before it sends anything else.
 //
 // Threading: the loop's thread. No callback comes from within Commit().
@@ -32,11 +33,12 @@ inline constexpr char kFenceGone[] = "etcd has lost what this daemon wrote when 
 
 class Changes {
  public:
-  // The pointers outlive it. `event_prefix` begins the keys of this service's watch events.
+  // The pointers outlive it. `event_prefix` begins the keys of this daemon's watch events.
   Changes(Calls* calls, Leases* leases, const KeyNames* names, Fence fence,
           std::string event_prefix, Calls::OnBroken on_broken);
 
   void Commit(versioned::Change change, versioned::OnReply on_reply);
+  // Writes encoded watch events without changing a record.
   void Publish(std::string news, versioned::OnReply on_reply);
 
   // Sends the queued changes. Call it at the end of each loop iteration.
@@ -49,7 +51,7 @@ class Changes {
     versioned::Change change;
     versioned::OnReply on_reply;
     bool events_only = false;  // it changes no record
-    int64_t lease = 0;
+    int64_t lease = 0;         // the etcd lease that makes the record expire (leases.h)
     absl::Duration lease_age = {};
     int refusals = 0;
   };

@@ -49,6 +49,7 @@ class Completions final : public std::enable_shared_from_this<Completions> {
   // Returns the tag to pass to gRPC.
   void* Begin(Operation* operation);
 
+  // Takes ownership of the task until Drop().
   Task* Keep(std::unique_ptr<Task> task);
   // Call it when the task has no operation in flight. It is freed after this round of callbacks, so
   // it may drop itself.

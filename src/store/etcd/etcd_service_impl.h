@@ -1,7 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The class behind etcd_service.h. etcd_connect.cc opens a connection, etcd_service.cc keeps and
-// ends it, and etcd_requests.cc serves the store's requests.
+// The class behind etcd_service.h, which keeps the versioned store's records in etcd.
+// etcd_connect.cc opens a connection, etcd_service.cc keeps and ends it, and etcd_requests.cc
+// serves the store's requests.
+//
+// Each connection begins by writing its fence, a key that every transaction checks, so that no
+// write from an earlier connection takes effect later (changes.h).
 #pragma once
 
 #include <set>
@@ -113,7 +117,9 @@ class EtcdService final : public versioned::RecordService, private Reconnector::
   versioned::OnReply WithAge(versioned::OnReply on_reply);
   void List(const std::string& ns, const std::string& prefix, const std::string& cursor,
             size_t limit, const std::function<void(versioned::Page)>& on_page);
+  // Keeps `listening_` up to date with the watches that the daemons have registered.
   void WatchAudience();
+  // Stores this daemon's watches, so that other daemons publish the events for them.
   void RegisterListener(versioned::OnReply on_reply);
   void UnregisterListener();
 
@@ -129,9 +135,9 @@ class EtcdService final : public versioned::RecordService, private Reconnector::
   uv_timer_t* timer_ = nullptr;  // freed by the loop after it was closed
 
   std::unique_ptr<Connection> connection_;  // null between two attempts
-  ClusterPin pin_;
-  uint64_t cluster_id_ = 0;  // the last one that the pin accepted
-  std::string token_;        // of the last login
+  ClusterPin pin_;                          // keeps this daemon on one etcd cluster
+  uint64_t cluster_id_ = 0;                 // the last one that the pin accepted
+  std::string token_;                       // of the last login
   BootTime renew_fence_at_;
   int64_t fence_revision_ = 0;  // etcd's revision of the last fence that is known
   bool up_ = false;

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Finds out how old a record is, so that a daemon that reads it for the first time does not count
-// its leases from the start.
+// Finds out how old a key's record in etcd is. A record stores the lease that remained at its
+// write, so without the age a daemon that reads it for the first time would wait for that whole
+// lease again.
 //
 // etcd has no timestamps, but it reports the remaining time of a lease, in whole seconds of its
 // monotonic clock. Each record is attached to a lease that is never refreshed, and carries the age

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The layout of Holdfast's data in etcd. No client's namespace begins with `!`.
+// A SERVICE is the random id of one daemon's etcd client (etcd_service.h).
 //   PREFIX NAMESPACE / KEY       a record
 //   PREFIX !fence/SERVICE        the fence of a connection (changes.h)
 //   PREFIX !news/SERVICE/NUMBER  a service's latest watch events; listeners watch these keys
@@ -52,7 +53,8 @@ inline constexpr size_t kMaxChangesPerTransaction = 64;
 // Appends the number of the change.
 std::string Pack(std::string value, size_t number);
 
-// No lease is used for longer. A stamp that is too small would make a record look too old.
+// No lease is used for longer. The age that Stamp() writes must never be too small, because the
+// record would then look too old.
 inline constexpr absl::Duration kMaxLeaseAge = absl::Hours(24 * 30);
 
 // Puts the age of a record's lease in front of its value (record_ages.h). It is encoded as protobuf

@@ -48,6 +48,7 @@ class Watches {
   void Fail(const grpc::Status& why);
 
  private:
+  // One gRPC watch stream. A stream keeps its first login token, so each new token needs a new one.
   struct Lane;
   struct Watch {
     int64_t number = 0;

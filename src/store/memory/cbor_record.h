@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Reads the record formats 1 and 2, which are CBOR objects. They are no longer written.
+// Reads the formats 1 and 2 of the embedded store's records, which are CBOR objects, so that locks
+// survive an upgrade from a release that wrote them. They are no longer written.
 #pragma once
 
 #include <optional>
@@ -10,7 +11,7 @@
 
 namespace holdfast::memory {
 
-// As DecodeRecord.
+// As DecodeRecord in record_codec.h.
 std::optional<NamedRecord> DecodeCborRecord(absl::string_view bytes);
 
 }  // namespace holdfast::memory

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Stores the records of held keys in an LMDB file. Transactions skip fsync, so no request waits for
-// the disk. The page cache keeps them if the daemon is killed. The file is marked with the boot id,
-// and is not read after a machine crash (state_folder.h). It never shrinks.
+// Stores the embedded store's records of held keys in an LMDB file, so that locks survive a restart
+// of the daemon. Transactions skip fsync, so no request waits for the disk. The page cache keeps
+// them if the daemon is killed, but not if the machine crashes. So the file is marked with the boot
+// id, and is not read after a reboot (state_folder.h). It never shrinks.
 //
 // Only one thread of one process may use it; the state directory's lock ensures that.
 #pragma once
@@ -71,7 +72,7 @@ class HoldDatabase {
       uint64_t row = 0;
       Hold written;  // the version in the file
     };
-    uint64_t key = 0;
+    uint64_t key = 0;  // the number of the key's own row
     std::unique_ptr<absl::flat_hash_map<std::string, Part>> parts;  // by hold id; null: one row
   };
   enum class Content { kWhole, kKeyWithoutHolds, kHold, kNothing };

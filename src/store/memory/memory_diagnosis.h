@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The checks of the embedded store. See src/store/diagnosis.h.
+// Checks whether the embedded store's state directory is safe for locks, and returns findings for
+// `holdfast doctor`. src/store/diagnosis.h describes such checks.
 #pragma once
 
 #include <string>

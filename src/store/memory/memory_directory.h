@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The embedded store's directory (src/store/directory.h). There is only one daemon, so little has
-// to outlive the process: the history, in a file for each entry that is written without fsync and
-// never expires, and the last heartbeat, which the next process lists. Callbacks come from within
-// the call.
+// The embedded store's tables of daemons, clients, waiters and history (src/store/directory.h).
+// There is only one daemon, so most of them stay in memory. Two things outlive the process:
+//  * the history, in a file for each entry that is written without fsync and never expires;
+//  * the daemon's last heartbeat, so that the next process can list its predecessor.
+//
+// Callbacks come from within the call.
 #pragma once
 
 #include <map>

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Sessions on an event loop. Everything is called, and calls back, on the loop's thread. A callback
-// may destroy the object that makes it.
+// Lets the event loop use PostgreSQL without blocking: Connector opens a session, which is a
+// connection on which this daemon has registered (registration.h), and LoopConnection runs
+// statements on it. Everything is called, and calls back, on the loop's thread. A callback may
+// destroy the object that makes it.
 #pragma once
 
 #include <uv.h>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A libpq connection URI:
+// Parses the store URL of PostgreSQL, which is a libpq connection URI:
 //   postgresql://[user[:password]@][host[:port],...][/database][?keyword=value&...]
 // `postgres://` is the same. libpq fills in what is missing from the PG* variables and its files.
 // Three options are Holdfast's own: `schema`, and `user_file` and `password_file`, which are read

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How a daemon opens a connection: it finds the primary, creates or checks the schema, and
-// registers (sql/registry.sql).
+// Opens a daemon's connection to PostgreSQL: it finds the primary, creates or checks the schema,
+// and registers (sql/registry.sql). To register is to write the daemon's row in the table of
+// daemons that may hold locks. That step also compares the server with what the daemon remembers,
+// and begins a grace period if locks may have been lost.
 #pragma once
 
 #include <atomic>
@@ -24,22 +26,25 @@ KeyName KeyOfRow(absl::string_view name);
 // What a daemon remembers of its own writes. A new connection compares it with the server, to
 // detect lost data.
 struct Registration {
-  int64_t daemon = 0;
+  int64_t daemon = 0;  // this daemon's id
   int64_t max_lease_ms = 0;
   int64_t required_standbys = 0;
 
-  int64_t serial = 0;  // of the last durable transaction that was sent
-  int64_t acked = 0;   // and of the last one that was confirmed
-  int64_t incarnation = 0;
-  int64_t timeline = 0;
-  int64_t joined = 0;
-  int64_t last_join = 0;     // of any daemon
+  // Each durable transaction raises the daemon's serial, a counter in its row. So the server
+  // refuses a late statement, and a stored serial below `acked` shows lost writes.
+  int64_t serial = 0;        // of the last durable transaction that was sent
+  int64_t acked = 0;         // and of the last one that was confirmed
+  int64_t incarnation = 0;   // identifies the server's data; a promotion or a loss begins a new one
+  int64_t timeline = 0;      // PostgreSQL's timeline, which each promotion raises
+  int64_t joined = 0;        // the revision at which this daemon joined the table of daemons
+  int64_t last_join = 0;     // the revision of the latest join of any daemon
   int64_t revision = 0;      // the greatest that it has seen
   bool synchronous = false;  // commits have waited for a standby since before `acked`
   bool pooled = false;       // its connection keeps no session state
   bool notified = false;     // LISTEN works on it
 };
 
+// A connection on which the daemon has registered.
 struct Session {
   std::unique_ptr<Connection> connection;
   Registration registration;
@@ -55,9 +60,10 @@ struct Attempt {
   bool recent = false;  // a lock that the daemon has granted may still be valid
   absl::Duration connect_timeout;
   absl::Duration response_timeout;
-  std::unique_ptr<Connection> idle;  // is tried first; may be null
-  size_t first_host = 0;             // modulo their number
-  // Infinite while a host is connected.
+  // An open connection that is used instead of a new one; may be null.
+  std::unique_ptr<Connection> idle;
+  size_t first_host = 0;  // the host to try first, modulo their number
+  // Since when the attempt has been connecting to a host. Infinite while a host is connected.
   std::atomic<BootTime> connecting_since = BootTime::Infinite();
   std::atomic<bool> abandoned = false;
 };
@@ -67,7 +73,8 @@ absl::StatusOr<Session> OpenSession(Attempt& attempt);
 // A pooler hides which process has a statement. This stands for any that runs a batch for our role.
 inline constexpr int64_t kPooledBackend = -1;
 
-// Whether that host is a primary on which the process `backend` is not working, as it would be
+// Whether a new connection to that host could replace a silent one, whose server process is
+// `backend`. It could if the host is a primary and that process is not working, as it would be
 // during a slow commit. Blocks for a few seconds.
 bool CanReplace(const PostgresUrl& url, size_t host, int64_t backend);
 

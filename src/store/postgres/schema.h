@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The SQL in sql/, for a schema of any name. `schema` has passed ParsePostgresUrl.
+// Provides the SQL in sql/, which creates Holdfast's tables and routines, for a schema of any name.
+// The name is pasted into the SQL, so `schema` must have passed ParsePostgresUrl.
 #pragma once
 
 #include <cstdint>
@@ -10,10 +11,11 @@
 
 namespace holdfast::postgres {
 
-// As in holdfast.state. A daemon refuses any other.
+// The version of the tables, as in holdfast.state. A daemon refuses any other.
 inline constexpr int64_t kSchemaVersion = 1;
-// Of the functions and procedures, which daemons of all releases with that schema version can call.
-// It is stored as a comment, because no table can be altered without blocking running daemons.
+// The version of the functions and procedures, which daemons of all releases with that schema
+// version can call. It is stored as a comment, because no table can be altered without blocking
+// running daemons.
 inline constexpr int64_t kRoutinesVersion = 2;
 
 // Puts `schema` in the place of each "holdfast." in `sql`.

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Wait queues ("lines"). Each key has one, which all daemons share. An entry identifies its waiter
-// by a Place: the daemon and a number.
+// The wait queues of the lock table (lock_table.h), which these names call lines. Each key has one,
+// which all daemons share, and which decides for which daemon a released key is reserved. An entry
+// identifies its waiter by a Place: the daemon and a number.
 //
 // A daemon's entries are dropped once it has sent no heartbeat for limits::kDaemonSilence. If a
 // daemon does not claim a key in time, its entries are skipped until its next heartbeat.
@@ -72,7 +73,7 @@ class KeyLines {
   // Skips the daemon's entries until its next heartbeat, because it did not claim a key.
   void PassOver(const SharedText& daemon) { heartbeats_[daemon].passed_over = true; }
 
-  // As in KeyLine.
+  // These three do for the named key what KeyLine's methods do.
   void Enter(const KeyName& name, const Place& place, BootTime since);
   void Leave(const KeyName& name, const Place& place);
   void LeaveAll(const KeyName& name, const SharedText& daemon);

@@ -102,8 +102,9 @@ class SharedHolds {
   absl::InlinedVector<Shared, 1> holds_;
 };
 
-// A sessionless command can be retried at another daemon. This names the attempt that ran a
-// command, if that is not the hold's first attempt. See op_memory.h.
+// A sessionless command can be retried at another daemon, and each daemon's run of it is an attempt
+// with its own hold id. This names the attempt that ran a command, if that is not the hold's first
+// attempt. See op_memory.h.
 struct OpOfAttempt {
   SharedText op_id;
   SharedText attempt;  // the attempt's hold id; empty: several attempts got the result
@@ -116,7 +117,7 @@ struct HoldRecord {
   SharedText owner;
   SharedText hold_id;
   SharedText session;  // empty: a sessionless lock
-  uint64_t epoch = 1;
+  uint64_t epoch = 1;  // of its session; requests with a lower one are refused (src/base/epoch.h)
   uint32_t count = 0;
   int64_t number = 0;  // a permit's fencing token
   BootTime granted_at;

@@ -61,7 +61,9 @@ class LockTable {
   // renewed and released.
   void SetGrace(BootTime until) { grace_until_ = until; }
 
-  // While `retry_in` is above zero, an acquire that needs a new token is Busy for that long.
+  // While `retry_in` is above zero, an acquire that needs a new token is Busy for that long. It
+  // serves PostgreSQL, where an application's open transaction can pin a key: keep it from getting
+  // a new owner.
   void SetPinned(absl::Duration retry_in) { pinned_for_ = retry_in; }
 
   // Drops the expired holds of at most `max` keys, and returns the number of keys.
@@ -175,7 +177,7 @@ class LockTable {
   absl::btree_map<std::pair<BootTime, uint64_t>, KeyName> expiries_;
   absl::flat_hash_set<KeyName> wrong_type_keys_;
   KeyLines lines_;
-  size_t kept_keys_ = 0;
+  size_t kept_keys_ = 0;           // how many keys count towards kMaxKeptKeys
   bool followed_ = false;          // the argument of the running Apply()
   bool defers_handoff_ = false;    // this request freed a key that the next one acquires
   bool handoff_deferred_ = false;  // the previous request did so

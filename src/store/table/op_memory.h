@@ -3,7 +3,8 @@
 // A hold remembers the ids of its latest commands ("ops"), so that a retry is not counted twice and
 // an acquire whose response was lost can be undone.
 //
-// A session's commands all go through its own daemon, so any attempt may undo them. A sessionless
+// An attempt is one daemon's run of a command, and is identified by the hold id that it proposed. A
+// session's commands all go through its own daemon, so any attempt may undo them. A sessionless
 // command may be retried at another daemon, with another hold id. Its op belongs to the attempt
 // that ran it. Once a second attempt has received the result, the op is shared and cannot be
 // undone.

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Validates a decoded record, whose numbers may be corrupt or foreign. A record with a number out
-// of range is not a lock, and the store must leave it unchanged.
+// Validates a key's record after it was decoded, because its numbers may be corrupt or written by
+// another program. A record with a number out of range is not a lock, and the store must leave it
+// unchanged.
 #pragma once
 
 #include <cstdint>

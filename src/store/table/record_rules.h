@@ -20,7 +20,8 @@ StoreFailure Failure(StoreFailureKind kind, std::string message);
 // Returns a failure if the key or the owner has too many holds, or the hold id is in use.
 std::optional<StoreFailure> CheckHoldLimits(const KeyRecord& record, const HoldRef& hold);
 
-// The hold that `ref` may change: one of its own epoch, or else of a smaller one.
+// The hold that `ref` may change: one of its own epoch, or else of a smaller one. With `any_id`,
+// owner and session must match, but the hold id need not.
 const HoldRecord* FindHold(const KeyRecord* record, const HoldRef& ref, bool any_id);
 // Whether the owner holds the key in this session under a greater epoch.
 bool IsSuperseded(const KeyRecord* record, const HoldRef& ref);
@@ -60,6 +61,7 @@ BootTime Prolonged(const HoldRecord& hold, absl::Duration lease, BootTime now);
 // Increments the hold count, extends the lease and remembers the op.
 void AddCount(HoldRecord& hold, const AcquireOp& op, BootTime now);
 
+// The response to a request whose hold does not exist.
 HoldGone GoneFrom(const KeyRecord* record, const SharedText& owner);
 
 Granted GrantOf(const KeyRecord& record, const HoldRecord& hold, BootTime now, bool replayed);

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Which keys the daemons watch, for a service that cannot select events by itself. Each listening
-// daemon stores its watches, and all daemons keep a copy.
+// Tracks the audience: which keys the daemons watch. With it, a write carries watch events only if
+// some daemon wants them. It is for etcd and ZooKeeper, which cannot select events by themselves.
+// Each listener, a daemon that has watches, stores them in the service, and all daemons keep a copy
+// in this class.
 #pragma once
 
 #include <string>

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Applies a batch of requests to the state of one key, by the rules of the lock table. This is a
-// pure computation. Its result is valid only once the service has stored the new state, or has
-// confirmed the old one.
+// Applies a batch of requests to the state of one key, by the rules of the lock table
+// (src/store/table/lock_table.h). This is a pure computation on the daemon's cached copy. Its
+// result is valid only once the service (etcd, ZooKeeper or PostgreSQL) has stored the new state,
+// or has confirmed the old one.
 #pragma once
 
 #include <functional>
@@ -20,15 +21,16 @@ namespace holdfast::versioned {
 struct QueuedRequest {
   StoreRequest request;   // id 0: the store's own request, which gets no response
   bool followed = false;  // the next request must be in the same batch (FollowsRelease)
-  bool pinned = false;    // for the report of an InspectOp
+  bool pinned = false;    // for an InspectOp: an application's transaction blocks a new owner
 };
 
 struct BatchResult {
   KeyState state;
   std::vector<StoreReply> replies;  // in the order of those requests that have one
   std::vector<table::LockTable::Freed> freed;
-  std::vector<KeyNews> news;
-  bool new_tokens = false;  // it needs a write even if the state is unchanged
+  std::vector<KeyNews> news;  // the watch events
+  // A token was issued, which needs a write even if the state is unchanged.
+  bool new_tokens = false;
 };
 
 struct BatchContext {
@@ -38,13 +40,14 @@ struct BatchContext {
   bool wrong_type = false;  // the record is not a lock
   BootTime grace_until = {};
   absl::Duration pinned_for = {};  // see LockTable::SetPinned
+  // Whether the daemon of an entry in the wait queue is alive.
   std::function<bool(const table::QueueEntry& waiter)> is_alive;
 };
 
 BatchResult ApplyBatch(const KeyName& name, const KeyState& before,
                        absl::Span<const QueuedRequest> requests, const BatchContext& context);
 
-// Replaces the placeholder tokens in a response, given the write's revision.
+// Replaces the placeholder tokens (batch_tokens.h) in a response, given the write's revision.
 void SetTokens(StoreReply& reply, int64_t revision);
 
 }  // namespace holdfast::versioned

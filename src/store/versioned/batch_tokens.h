@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Fencing tokens of the versioned store. A token is derived from the revision of the write that
-// began the ownership, so tokens increase as revisions do. That revision is unknown until the write
-// is done. A batch therefore uses the placeholders 1 to 15, which are also stored, and each reader
-// converts them with TokenOf().
+// Fencing tokens of the versioned store (etcd, ZooKeeper and PostgreSQL). A token is derived from
+// the revision, the service's increasing number, of the write that gave the key to its owner. So
+// tokens increase as revisions do. That revision is unknown until the write is done. A batch of
+// requests therefore uses the placeholders 1 to 15, which are also stored, and each reader converts
+// them with TokenOf().
 #pragma once
 
 #include <cstdint>

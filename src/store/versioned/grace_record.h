@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The grace period after a versioned service has lost data, as when it was restored from a backup.
-// A daemon that notices the loss writes a record, even if the backup had one. Every daemon that
-// sees the record grants nothing for the time that it states. The first daemon whose time is over
-// removes it for all.
+// Runs the grace period after etcd, ZooKeeper or PostgreSQL has lost data, as when it was restored
+// from a backup. A daemon that notices the loss writes the grace record, even if the backup had
+// one. Every daemon that sees that record grants nothing for the time that it states, so that the
+// lost locks can expire. The first daemon whose time is over removes it for all.
 //
-// Daemons may each live for less than that time. So a second record, the start record, is written
-// once the grace period is known, and again by each daemon that notices a loss. A daemon that comes
-// later counts from the age of that record. Releases up to 0.3.0 ignore it, and wait for longer.
+// If every daemon lived for less than that time, the grace period would never end. So a second
+// record, the start record, is written once the grace period is known, and again by each daemon
+// that notices a loss. A daemon that comes later counts from the age of that record. Releases up to
+// 0.3.0 ignore it, and wait for longer.
 //
 // Everything happens on the loop's thread.
 #pragma once
@@ -51,6 +52,7 @@ class GraceRecord {
   // Calls `done` once the start record is known or cannot be read, unless the connection breaks.
   void WatchStart(const std::function<void()>& done);
   void UpdateEnd();
+  // Writes or removes the grace record, if that is due. SyncStart() does so for the start record.
   void Sync();
   void SyncStart();
   int64_t UnixMillis() const { return wall_clock_ != nullptr ? wall_clock_->UnixMillis() : 0; }
@@ -60,9 +62,9 @@ class GraceRecord {
   const WallClock* const wall_clock_;
   const absl::Duration max_lease_;
   const OnChange on_change_;
-  Version version_;
+  Version version_;        // of the grace record
   int64_t as_of_ = 0;      // Snapshot::as_of of `version_`
-  absl::Duration stated_;  // by the record
+  absl::Duration stated_;  // the length that the record states
   BootTime until_;
   BootTime latest_end_;      // counted from when this daemon saw the record or the loss
   BootTime earliest_end_;    // counted from the loss that this daemon has seen
@@ -74,7 +76,7 @@ class GraceRecord {
   struct Start {
     Version version;
     int64_t of_revision = 0;  // of the grace record
-    BootTime written_by;
+    BootTime written_by;      // the start record was written no later than this
   };
   std::optional<Start> start_;  // unset: unknown
   bool watching_start_ = false;

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// This daemon's cache of keys. An entry has the last known state of one key and the requests for
-// it. One batch of requests runs at a time (request_runner.h), and the others wait behind it.
+// The versioned store's cache of keys (versioned_store.h). An entry has the last known state of one
+// key and the requests for it, so that a request usually needs one write and no read. One batch of
+// requests runs at a time (request_runner.h), and the others wait behind it.
 //
 // An idle entry stays while the key is held through this daemon, waited for or watched. Otherwise
 // it stays until the record expires, so that a later request does not count the same leases from
@@ -31,9 +32,9 @@ struct KeyEntry {
 
   // From the latest response or change notification. A new entry assumes that there is no record.
   Version version;
-  int64_t as_of = 0;
+  int64_t as_of = 0;  // Snapshot::as_of of `version`
   KeyState state;
-  Moments moments;
+  Moments moments;          // what this daemon knows about the times in `state` (moments.h)
   bool wrong_type = false;  // the record is not a lock that this release can read
 
   std::deque<QueuedRequest> waiting;
@@ -41,10 +42,11 @@ struct KeyEntry {
   Version based_on;                    // the version to which the running batch was applied
   BatchResult result;                  // of that batch; not valid until the service confirms it
   Moments result_moments;
-  int tries = 0;
+  int tries = 0;            // how many conflicts the running batch has had
   uint64_t read = 0;        // the id of the read that will confirm the result; 0: none
-  bool one_by_one = false;  // the whole batch made the record too large
-  bool pinned = false;      // the service has refused the batch a new owner
+  bool one_by_one = false;  // the whole batch made the record too large, so requests run singly
+  // The service has refused a new owner, because an application's transaction pins the key.
+  bool pinned = false;
   // When a waiter tries a pinned key again. It doubles until the key has a new owner.
   absl::Duration pinned_retry = {};
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Serves clients' watches. The service delivers the events that daemons publish. No daemon
-// publishes the expiry of a dead daemon's hold, so watched keys that are held are also checked at
-// their deadlines.
+// Serves clients' watches on the versioned store (versioned_store.h). The service (etcd, ZooKeeper
+// or PostgreSQL) delivers the events that daemons publish. No daemon publishes the expiry of a dead
+// daemon's hold, so watched keys that are held are also tracked: checked at their deadlines.
 #pragma once
 
 #include <set>
@@ -29,8 +29,10 @@ class KeyWatch {
   void End(const UnwatchOp& op);
   // The service has forgotten all watches.
   void Reset();
-  // Holds may have begun without an event. Reports a gap and reads them.
+  // Holds may have begun without an event. Notifies the watchers that they may have missed events,
+  // and reads those holds.
   void CatchUp();
+  // Encoded watch events have arrived (news_codec.h).
   void OnNews(const std::string& news, int64_t revision);
 
   BootTime next_refresh() const { return listening_ ? next_listen_ : BootTime::Infinite(); }

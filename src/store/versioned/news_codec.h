@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Encodes watch events for their way through the service to other daemons (state.proto).
+// Encodes watch events ("news"), which reach other daemons through etcd, ZooKeeper or PostgreSQL.
+// state.proto has the format.
 #pragma once
 
 #include <cstdint>

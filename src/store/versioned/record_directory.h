@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The store's directory (src/store/directory.h), kept as records of a RecordService. Each table is
-// a namespace that no client can name.
+// Implements the directory (src/store/directory.h), the tables in which daemons describe themselves
+// and their clients to each other, on etcd, ZooKeeper and PostgreSQL. Each entry is a record of the
+// RecordService, and each table a namespace that no client can name.
 #pragma once
 
 #include <deque>
@@ -37,7 +38,7 @@ class RecordDirectory final : public Directory {
 
   RecordService& service_;
   absl::flat_hash_map<KeyName, std::deque<std::function<void()>>> waiting_;  // by busy name
-  // Of recent puts, so that the next one needs no second attempt.
+  // The versions of recent puts, so that the next put of an entry needs no second attempt.
   absl::flat_hash_map<KeyName, Version> written_;
 };
 

@@ -87,7 +87,8 @@ struct Change {
   // The service must keep the record for this long, and may drop it afterwards.
   absl::Duration keep;
   std::string news = {};  // encoded watch events; may be empty
-  // For a service that lets applications check a token and pin the key's owners meanwhile.
+  // For a service that lets an application's transaction check a token. Until that transaction
+  // ends, the record is pinned: it can get no new owner.
   std::vector<Owner> owners = {};
   bool new_owner = false;
   // Set if a renewal depends on it. A slow service defers other work to respond by then.

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Runs the requests of each key in batches. It applies a batch to the cached state, writes the
-// result with compare-and-swap, and starts over if another daemon has written first. No response is
-// delivered before the service has accepted the write, or a read has confirmed the cached state.
+// Runs the requests of the versioned store (versioned_store.h), in batches for each key. It applies
+// a batch to the cached state, writes the result with compare-and-swap, and starts over if another
+// daemon has written first. No response is delivered before the service has accepted the write, or
+// a read has confirmed the cached state.
 #pragma once
 
 #include <functional>
@@ -36,7 +37,8 @@ class Notifier {
 
 class RequestRunner {
  public:
-  // The pointers outlive it. `wall_clock` may be null. Tags count up from `first_tag`.
+  // The pointers outlive it. `wall_clock` may be null. The tags that identify stored times
+  // (moments.h) count up from `first_tag`.
   RequestRunner(RecordService* service, KeyEntries* entries, Heartbeats* heartbeats,
                 Notifier* notifier, const Clock* clock, const WallClock* wall_clock,
                 uint64_t first_tag);
@@ -45,6 +47,7 @@ class RequestRunner {
   void Run(KeyEntry& entry);
   // Caches a state unless it is older than the known one, and reports other daemons' changes.
   void Learn(KeyEntry& entry, const Snapshot& now);
+  // Has the service report the record's changes, unless it does so already.
   void WatchRecord(KeyEntry& entry);
   CodecTime CodecNow() const;
 
@@ -68,7 +71,8 @@ class RequestRunner {
   // For a batch that changes nothing. Its responses are valid if the cached state is current.
   void Confirm(KeyEntry& entry, bool fresh);
   void OnWritten(KeyEntry& entry, const Reply& reply);
-  // Repeats the batch without a new owner, so that its releases and renewals still happen.
+  // An application's transaction blocks a new owner. Repeats the batch without one, so that its
+  // releases and renewals still happen.
   void OnPinned(KeyEntry& entry);
   void OnRead(KeyEntry& entry, const Reply& reply);
   // The cached state was stale, so the batch is applied again.

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The state of one key, and its encoding as a record (state.proto). moments.h explains how its
-// times are stored and read.
+// The state of one key in the versioned store, and its encoding as the record that etcd, ZooKeeper
+// or PostgreSQL keeps (state.proto). Machines share no clock, so the record stores remaining times,
+// each with a tag. moments.h explains how they are written and read.
 #pragma once
 
 #include <cstdint>

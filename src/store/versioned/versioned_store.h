@@ -31,7 +31,7 @@ namespace holdfast {
 struct VersionedStoreOptions {
   std::unique_ptr<versioned::RecordService> service;
   const Clock* clock = nullptr;           // must outlive the store
-  std::function<uint64_t()> random;       // tags must differ between daemons
+  std::function<uint64_t()> random;       // for the tags of moments.h; must differ between daemons
   const WallClock* wall_clock = nullptr;  // null: Snapshot::wall_age is not used
   // The length of a grace period. 0: the service cannot lose data, so there are none.
   absl::Duration max_lease = {};

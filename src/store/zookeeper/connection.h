@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Maintains a session with one of the ensemble's servers. It resolves their names and tries them in
-// order. After a failure it moves to the next one, with backoff and jitter
+// Keeps a ZooKeeper session (session.h) open with one of the ensemble's servers. It resolves their
+// names and tries them in order. After a failure it moves to the next one, with backoff and jitter
 // (src/store/reconnector.h).
 //
 // Threading: the loop's thread.

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Watch events between daemons. Each event is an ephemeral sequential node, which its publisher
-// deletes after 30 s, or ZooKeeper does if the publisher dies. Listeners read the nodes in order,
-// and report a gap if one is missing.
+// Carries watch events between daemons through ZooKeeper. Each event is an ephemeral sequential
+// node, which its publisher deletes after 30 s, or ZooKeeper does if the publisher dies. Daemons
+// that have watches read the nodes in order. If one is missing, they report a gap: a notice to
+// watchers that events were missed.
 //
 // Threading: the loop's thread.
 #pragma once
@@ -53,6 +54,7 @@ class EventPublisher {
     BootTime created;
   };
 
+  // What an event's node counts against the bound, by the size of its path or its data.
   size_t CostOf(size_t event_bytes) const;
   void Trim();
   void ReportGap();

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Tracks the wall clock of the ZooKeeper leader, which stamps every write, to estimate the age of a
-// record that this daemon did not see being written. A step of that clock, or a new leader with
-// another time, invalidates the stamps of all earlier writes.
+// record that this daemon did not see being written. With the age, the daemon need not wait for the
+// whole of a stored lease. A step of that clock, or a new leader with another time, invalidates the
+// stamps of all earlier writes.
 //
 // Not thread-safe.
 #pragma once
@@ -26,7 +27,7 @@ class LeaderClock {
   int64_t stamp_ms_ = 0;  // of the latest sample; 0: there is none
   BootTime sent_;
   BootTime received_;
-  int64_t trusted_from_ = 0;  // a revision
+  int64_t trusted_from_ = 0;  // the first revision whose stamp is valid
 };
 
 }  // namespace holdfast::zookeeper

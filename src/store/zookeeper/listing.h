@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Lists one page of a namespace's records. ZooKeeper returns all children of a node at once, and
-// without their data. So a page lists a few shards (paths.h), and then reads as many of their
-// records as fit.
+// Lists one page of a namespace's records in ZooKeeper. ZooKeeper returns all children of a node at
+// once, and without their data. So the records are spread over parent nodes called shards
+// (paths.h). A page lists a few shards, and then reads as many of their records as fit.
 #pragma once
 
 #include <cstddef>

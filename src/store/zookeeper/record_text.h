@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The data of a record's node. A header line such as "1 k3j8...x 60\n" precedes the value, with the
-// format, the marker, and the seconds for which the record must be kept.
+// The format of the ZooKeeper node that holds a key's record. A header line such as "1 k3j8...x
+// 60\n" precedes the value, with the format's version, the marker (see below), and the seconds for
+// which the record must be kept.
 //
 // A node that is deleted and created again restarts its versions at 0, so a version check alone
 // could match another instance of it. Each instance therefore has a child with a random name, the

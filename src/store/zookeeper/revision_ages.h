@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Bounds the age of a write by its revision alone: if this daemon saw revision 7 at noon, revision
-// 5 was written before noon. No clocks of different machines are compared.
+// Bounds the age of a write by its revision (zxid) alone: if this daemon saw revision 7 at noon,
+// revision 5 was written before noon. No clocks of different machines are compared. The age shows
+// how much of a stored lease has passed, and when a dead daemon's record may be deleted.
 //
 // Not thread-safe.
 #pragma once

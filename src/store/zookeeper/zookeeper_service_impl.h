@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The class behind zookeeper_service.h. zookeeper_service.cc has the sessions and the periodic
-// upkeep, and zookeeper_requests.cc serves the store's requests.
+// The class behind zookeeper_service.h, which keeps the versioned store's records in ZooKeeper.
+// zookeeper_service.cc has the sessions and the periodic upkeep, and zookeeper_requests.cc serves
+// the store's requests.
 //
 // A transaction that is in flight when its session breaks may still be applied later. To prevent
 // that, each transaction checks a fence: a node of its session, which the next session deletes
@@ -92,7 +93,11 @@ class ZooKeeperService final : public versioned::RecordService, private Connecti
   void LoseSession();
   std::string NewId() const;
   versioned::Reply Unreachable() const;
+  // The periodic work: learns the latest revision, trims old watch events, and deletes expired
+  // records.
   void OnUpkeep();
+  // These read and rewrite the clock node, which gives even an idle daemon recent revisions and
+  // leader times.
   void ReadClock();
   void WriteClock();
   void DeleteExpiredRecords();
@@ -116,7 +121,7 @@ class ZooKeeperService final : public versioned::RecordService, private Connecti
   const std::function<uint64_t()> random_;
   const absl::Duration upkeep_interval_;
   versioned::ServiceListener* listener_ = nullptr;
-  ClusterPin pin_;
+  ClusterPin pin_;  // keeps this daemon on one ensemble
   Connection connection_;
   UvTimer upkeep_;
   UvTimer late_flush_;
@@ -142,10 +147,10 @@ class ZooKeeperService final : public versioned::RecordService, private Connecti
   std::string own_watches_;
   std::string stored_watches_;     // the data of that node
   versioned::Audience listeners_;  // by their nodes
-  std::optional<bool> audience_;
+  std::optional<bool> audience_;   // whether any daemon has watches, as last reported
   absl::flat_hash_map<std::string, std::string> heartbeat_nodes_;  // by daemon
   int64_t heartbeat_number_ = 0;
-  int64_t clock_seen_ = 0;
+  int64_t clock_seen_ = 0;               // the revision of the clock node, as last seen
   std::vector<std::string> namespaces_;  // those that the upkeep has yet to scan
   std::string upkeep_cursor_;
 };

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The checks of an etcd store. See src/store/diagnosis.h.
+// Checks whether an etcd store is reachable and set up safely for locks, and returns findings for
+// `holdfast doctor`. src/store/diagnosis.h describes such checks.
 #pragma once
 
 #include "src/store/diagnosis.h"
