@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//
+// Decodes hexadecimal text.
 #pragma once
 
 #include <charconv>

@@ -1,4 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
+//
+// The text by which a sessionless hold is passed between programs, so that another process can
+// renew or release it.
 #pragma once
 
 #include <cstdint>

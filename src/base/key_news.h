@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Watch events, as stores and daemons exchange them.
+// Watch events, as stores and daemons exchange them. The code calls them news.
 #pragma once
 
 #include <cstdint>

@@ -35,6 +35,7 @@ inline constexpr absl::Duration kMaxMinHold = absl::Hours(24);
 inline constexpr absl::Duration kMaxReleaseDelay = absl::Hours(1);
 inline constexpr absl::Duration kMaxMaxHold = absl::Hours(24 * 365);
 inline constexpr absl::Duration kDefaultMaxHold = absl::Minutes(3);
+// The bounds of a progress heartbeat's interval.
 inline constexpr absl::Duration kMinFeed = absl::Milliseconds(100);
 inline constexpr absl::Duration kMaxFeed = absl::Hours(24);
 inline constexpr absl::Duration kMinTtl = absl::Seconds(2);
@@ -73,6 +74,7 @@ inline constexpr size_t kDefaultMaxHoldsPerSession = 100'000;
 inline constexpr size_t kMaxCommandsPerMessage = 4096;
 inline constexpr size_t kMaxInFlightPerSession = 65'536;
 inline constexpr size_t kMaxPendingEventsPerSession = 262'144;  // then the client is a slow reader
+// The request ids that a session's stream has used are remembered as this many ranges at most.
 inline constexpr size_t kMaxRequestIdRanges = 1024;
 // The holds of a resumable session. Its client names all of them in one message.
 inline constexpr size_t kMaxHoldsToResume = 4096;
@@ -91,11 +93,12 @@ inline constexpr size_t kMaxQueuedLogLines = 4'096;
 inline constexpr size_t kSessionsPerPage = 256;
 inline constexpr size_t kKeysPerListStep = 256;  // keys that one page of the embedded store visits
 inline constexpr size_t kMaxQueuedCommands = 1'048'576;  // waiting for the engine
-// timers or task steps before other clients are served
+// How many timers, or steps of deferred tasks, run before other clients are served.
 inline constexpr size_t kStepsPerTurn = 128;
 // Renewals in flight. Others wait in the engine, where they cost little and can still be reordered.
 inline constexpr size_t kRenewalsAtOnce = 384;
-// StoreEvent::window: enough to keep a store busy, and little for a renewal to wait behind.
+// How many acquires and releases are in flight (StoreEvent::window): enough to keep a store busy,
+// and little for a renewal to wait behind.
 inline constexpr size_t kStoreWindow = 128;
 inline constexpr size_t kRenewalsPerCall = 32;  // Redis serves no other client during a call
 
@@ -125,8 +128,8 @@ inline constexpr absl::Duration kWakeRetry = absl::Seconds(5);
 
 // How long an AcquireAll may hold some of its keys without the others before it releases them.
 inline constexpr absl::Duration kMaxPartialHold = absl::Milliseconds(200);
-// A key that was granted this long before its set completes is renewed at once, to check that it is
-// still held.
+// A key that was granted this long before its AcquireAll completes is renewed at once, to check
+// that it is still held.
 inline constexpr absl::Duration kUncheckedInSet = absl::Milliseconds(10);
 // The store counts a max hold and a minimum hold from each key's own grant, so those of an
 // AcquireAll are this much longer than its response says.
@@ -137,7 +140,8 @@ inline constexpr absl::Duration kClaimTime = absl::Milliseconds(500);
 // The waiters of a daemon that has sent no heartbeat for this long are skipped.
 inline constexpr absl::Duration kDaemonSilence = absl::Seconds(3);
 inline constexpr absl::Duration kDaemonBeat = absl::Seconds(1);
-// A shared queue that no daemon touches expires. Live waiters refresh it every kWakeRetry.
+// A wait queue in the store expires if no daemon touches it. Live waiters refresh it every
+// kWakeRetry.
 inline constexpr absl::Duration kLineExpiry = absl::Minutes(1);
 // After a writer's refused attempt, no new reader joins the holders for this long.
 inline constexpr absl::Duration kWriterPatience = absl::Seconds(6);

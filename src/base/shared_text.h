@@ -25,6 +25,7 @@ namespace holdfast {
 
 class SharedText {
  public:
+  // The longest text that is stored inline.
   static constexpr size_t kMostWithin = 15;
 
   SharedText() = default;

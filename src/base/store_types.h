@@ -41,16 +41,17 @@ struct HoldRef {
 // An entry in a key's wait queue, which all daemons on a store share.
 struct Place {
   SharedText daemon;  // the waiter's daemon, whose id changes at a restart; empty: no entry
-  // A FIFO waiter has its own number, chosen by its daemon. All barging waiters of a daemon share
-  // 0.
+  // A FIFO waiter has its own number, chosen by its daemon. All barging (non-FIFO) waiters of a
+  // daemon share the number 0.
   uint64_t number = 0;
   friend bool operator==(const Place&, const Place&) = default;
 };
 
 // ---- Requests -------------------------------------------------------------
 
-// What an attempt does in its key's wait queue, which all daemons share. Each action includes what
-// the one above it does when the response is Busy.
+// What a request to acquire does in its key's wait queue, which all daemons share. "Busy" and
+// "Granted" name the response. Each action includes what the one above it does when the response is
+// Busy.
 enum class QueueAction {
   kNone,     // no request waits for the key at this daemon
   kWait,     // Busy: the next release is announced. The daemon waits without an entry
@@ -341,6 +342,7 @@ inline bool FollowsRelease(const StoreRequest& release, const StoreRequest& next
   return given != nullptr && taken != nullptr && given->hold.name == taken->hold.name;
 }
 
+// Whether the store responds to this kind of request.
 inline bool HasAnswer(const StoreRequest& request) {
   return !std::holds_alternative<UnsubscribeOp>(request.op) &&
          !std::holds_alternative<UnwatchOp>(request.op) &&
@@ -429,7 +431,7 @@ struct Renewed {
 };
 
 struct Forced {
-  // the affected ones, before the change; at most kMaxHoldersInAnswer
+  // The affected holders, before the change; at most kMaxHoldersInAnswer.
   std::vector<HolderState> holders;
   uint32_t holds = 0;  // how many were ended, or had their end fixed
   // The time until the affected holds have ended. If the key has no other holder, it includes their
