@@ -29,4 +29,4 @@ def test_the_steps_for_kubernetes(ns, tmp_path):
         terminals = {name: stack.enter_context(Shell(tmp_path, env)) for name in ("terminal 1", "terminal 2")}
         for name, line in steps(PAGE):
             terminals[name].follow(line)
-        assert "\ncheck-1 has the lock\n" in terminals["terminal 2"].wait_for_prompt()
+        assert "client holdfast run on check-0 " in terminals["terminal 2"].wait_for_prompt()
