@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""compiled_examples.py go|java|cpp|dotnet: installs a library outside the checkout and runs its README's examples.
+"""compiled_examples.py go|java|cpp|dotnet: installs a library outside the checkout and runs the examples of its two pages.
 
-The first example is a whole program, and the one under "Testing" a file of two tests. The others are function bodies
-that are given a client. Each that takes a lock must print its fencing token.
+README.md has a whole program, which first_example.py checks. The examples in REFERENCE.md are function bodies that are
+given a client, and each that takes a lock must print its fencing token. An example under "Testing" is a file of tests.
 """
 
 import http.client
@@ -47,6 +47,10 @@ def run_fragment(body, command, folder):
     (expect_tokens if "fencing token" in body else shell)(command, folder)
 
 
+def run_first_example(command, folder, **env):
+    shell(f'"{sys.executable}" -B "{ROOT}/tests/clients/first_example.py" {command}', folder, **env)
+
+
 def run_tests(command, folder, **env):
     return shell(f'PATH="$HOLDFAST_BIN:$PATH" {command}', folder, HOLDFAST_TEST_ADDRESS="", HOLDFAST_TEST_BINARY="", **env)
 
@@ -62,7 +66,8 @@ func main() {
 
 
 def go(folder):
-    program, *fragments = blocks("client/go/README.md", "go")
+    page, reference = "client/go/README.md", "client/go/REFERENCE.md"
+    fragments = blocks(reference, "go")
     repository = folder / "holdfast.git"
     shutil.copytree(ROOT / "client/go", repository / "client/go")
     shell("git init -qb main; git add .; git -c user.name=test -c user.email=test@example.org commit -qm test", repository)
@@ -70,17 +75,19 @@ def go(folder):
         "HOLDFAST": str(repository), "REPO": "git.example/holdfast.git", "GIT_ALLOW_PROTOCOL": "file:https",
         "GIT_CONFIG_COUNT": "1", "GIT_CONFIG_KEY_0": f"url.file://{folder}/.insteadOf", "GIT_CONFIG_VALUE_0": "https://git.example/",
     }
-    for number, install in enumerate(blocks("client/go/README.md", "sh")):
+    for number, install in enumerate(blocks(page, "sh") + blocks(reference, "sh")):
         app = folder / f"app{number}"
-        write(app / "main.go", program)
-        expect_tokens(f"go mod init app\n{install}\ngo run .", app, **env)
+        write(app / "main.go", *blocks(page, "go"))
+        shell(f"go mod init app\n{install}\ngo build", app, **env)
+        run_first_example("./app", app)
     bodies = (f'"{i}": func(ctx context.Context, client *holdfast.Client) error {{\n{body}}},' for i, body in enumerate(fragments))
     write(app / "main.go", GO_FRAGMENTS % "".join(bodies))
     shell("go build", app, **env)
     for i, body in enumerate(fragments):
         run_fragment(body, f"./app {i}", app)
-    write(app / "main_test.go", *blocks("client/go/README.md", "go", testing=True))
-    assert run_tests("go test -v -vet=off", app, **env).count("--- PASS") == 2
+    write(app / "main_test.go", *blocks(page, "go", testing=True))
+    write(app / "fake_test.go", *blocks(reference, "go", testing=True))
+    assert run_tests("go test -v -vet=off", app, **env).count("--- PASS") == 3
     page = "client/go/holdfastgocron/README.md"
     write(folder / "cron/main.go", *blocks(page, "go"))
     expect_tokens(f"go mod init app\n{blocks(page, 'sh')[0]}\ngo run .", folder / "cron", **env)
@@ -104,23 +111,24 @@ class Fragments {
 
 
 def java(folder):
-    page = "client/java/README.md"
-    program, *fragments = blocks(page, "java")
+    page, reference = "client/java/README.md", "client/java/REFERENCE.md"
+    fragments = blocks(reference, "java")
     dependency = blocks(page, "xml")[0]
     ours = "".join(dependency.replace("holdfast-client", f"holdfast-{name}") for name in ("client", "shedlock", "junit"))
     write(folder / "pom.xml", JAVA_POM % (ours + JAVA_TEST_DEPENDENCIES))
-    write(folder / "Main.java", program)
+    write(folder / "Main.java", *blocks(page, "java"))
     write(folder / "Fragments.java", JAVA_FRAGMENTS % "".join(f'{{\n{body}}} System.out.println("---");' for body in fragments))
     shell(blocks(page, "sh")[0], folder)
     shell("mvn -q -B org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies -DoutputDirectory=lib", folder)
     run = "java -XX:TieredStopAtLevel=1 -cp 'lib/*' "
-    expect_tokens(run + "Main.java", folder)
+    run_first_example(run + "Main.java", folder)
     for body, output in zip(fragments, shell(run + "Fragments.java", folder).split("---")[:-1], strict=True):
         assert ("fencing token" in body) == ("fencing token" in output), output
-    write(folder / "ShippingTest.java", *blocks(page, "java", testing=True))
-    shell("javac -J-XX:TieredStopAtLevel=1 -cp 'lib/*' -d lib ShippingTest.java", folder)
-    launcher = "org.junit.platform.console.ConsoleLauncher execute -cp lib -c ShippingTest"
-    assert " 2 tests successful" in run_tests(run + launcher, folder)
+    write(folder / "ReportTest.java", *blocks(page, "java", testing=True))
+    write(folder / "ShippingTest.java", *blocks(reference, "java", testing=True))
+    shell("javac -J-XX:TieredStopAtLevel=1 -cp 'lib/*' -d lib ReportTest.java ShippingTest.java", folder)
+    launcher = "org.junit.platform.console.ConsoleLauncher execute -cp lib -c ReportTest -c ShippingTest"
+    assert " 3 tests successful" in run_tests(run + launcher, folder)
 
 
 CPP_PROJECT = """cmake_minimum_required(VERSION 3.25)
@@ -130,7 +138,7 @@ add_executable(app main.cc)
 add_executable(fragments fragments.cc)
 target_link_libraries(fragments holdfast::holdfast)
 find_package(GTest REQUIRED)
-add_executable(tests tests.cc)
+add_executable(tests tests.cc mocks.cc)
 target_link_libraries(tests holdfast::testing GTest::gmock_main)"""
 CPP_FRAGMENTS = """#include <holdfast/lock_client.h>
 #include <iostream>
@@ -145,21 +153,23 @@ int main(int, char** argv) {
 
 
 def cpp(folder):
-    page = "client/cpp/README.md"
-    program, *fragments = blocks(page, "cpp")
+    page, reference = "client/cpp/README.md", "client/cpp/REFERENCE.md"
+    fragments = blocks(reference, "cpp")
     env = {"PREFIX": str(folder / "prefix"), "CMAKE_BUILD_TYPE": "None", "CMAKE_GENERATOR": "Ninja"}
     shell(LOW_PRIORITY + blocks(page, "sh")[0], folder, **env)
     cache = (folder / "holdfast-build/CMakeCache.txt").read_text(encoding="utf-8")
     assert not re.search("hiredis|zookeeper|lmdb|libuv|spdlog|GTest", cache)
     shutil.rmtree(folder / "holdfast-build")
     write(folder / "CMakeLists.txt", CPP_PROJECT % blocks(page, "cmake")[0])
-    write(folder / "main.cc", program)
+    write(folder / "main.cc", *blocks(page, "cpp"))
     write(folder / "fragments.cc", CPP_FRAGMENTS % ",".join(f"[](holdfast::LockClient& client) {{\n{body}}}" for body in fragments))
     write(folder / "tests.cc", *blocks(page, "cpp", testing=True))
-    expect_tokens('cmake -B out -DCMAKE_PREFIX_PATH="$PREFIX"; cmake --build out; out/app', folder, **env)
+    write(folder / "mocks.cc", *blocks(reference, "cpp", testing=True))
+    shell('cmake -B out -DCMAKE_PREFIX_PATH="$PREFIX"; cmake --build out', folder, **env)
+    run_first_example("out/app", folder)
     for i, body in enumerate(fragments):
         run_fragment(body, f"out/fragments {i}", folder)
-    assert "[  PASSED  ] 2 tests" in run_tests("out/tests", folder)
+    assert "[  PASSED  ] 3 tests" in run_tests("out/tests", folder)
 
 
 DOTNET_PROJECT = """<Project Sdk="Microsoft.NET.Sdk.Web"><PropertyGroup><TargetFramework>net10.0</TargetFramework>
@@ -195,13 +205,17 @@ def run_web_example(command, folder, serves_orders):
 
 def dotnet(folder):
     page = "client/dotnet/README.md"
-    examples = blocks(page, "csharp")
+    (program,), (test,) = blocks(page, "csharp"), blocks(page, "csharp", testing=True)
+    examples = blocks("client/dotnet/REFERENCE.md", "csharp")
     write(folder / "app.csproj", DOTNET_PROJECT)
     write(folder / "nuget.config", "<configuration><packageSources><clear/></packageSources></configuration>")
-    write(folder / "Program.cs", dotnet_program(examples + blocks(page, "csharp", testing=True)))
+    write(folder / "Program.cs", dotnet_program([*examples, test, program]))
     sdk = '"$HOLDFAST/scripts/dotnet"'
-    shell(f'{LOW_PRIORITY}dotnet() {{ {sdk} "$@"; }}\n{blocks(page, "sh")[0]}dotnet build -o out', folder,
+    (install,) = blocks(page, "sh")
+    add_hosting = install.splitlines()[-1].replace("Holdfast", "Holdfast.Hosting")
+    shell(f'{LOW_PRIORITY}dotnet() {{ {sdk} "$@"; }}\n{install}{add_hosting}\ndotnet build -o out', folder,
           NUGET_PACKAGES=str(folder / ".cache"), RunAnalyzers="false")
+    run_first_example(f"{sdk} out/app.dll {len(examples) + 1}", folder)
     for number, example in enumerate(examples):
         if "app.Run()" in example:
             run_web_example([ROOT / "scripts/dotnet", "out/app.dll", str(number)], folder, "/orders/" in example)

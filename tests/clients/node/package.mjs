@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Follows the README outside the checkout: its install commands, then each example.
+// Follows the README and the reference outside the checkout: the install commands, then each example.
 import assert from 'node:assert/strict';
 import {execFileSync} from 'node:child_process';
 import {cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync} from 'node:fs';
 import {tmpdir} from 'node:os';
 import {resolve} from 'node:path';
 
-const readme = readFileSync('client/node/README.md', 'utf8');
+const pages = ['README', 'REFERENCE'].map((name) => readFileSync(`client/node/${name}.md`, 'utf8')).join('');
 const folder = mkdtempSync(`${tmpdir()}/holdfast-node-`);
 const [checkout, cwd] = [`${folder}/checkout`, `${folder}/app`];
 const env = {...process.env, HOLDFAST: checkout, HOLDFAST_TEST_BINARY: `${process.env.HOLDFAST_BIN}/holdfastd`,
@@ -14,8 +14,8 @@ const env = {...process.env, HOLDFAST: checkout, HOLDFAST_TEST_BINARY: `${proces
 const run = (file, ...args) => execFileSync(file, args, {cwd, env, encoding: 'utf8', timeout: 600_000});
 
 function blocks(language) {
-  const found = [...readme.matchAll(new RegExp(`\`\`\`${language}\n(.*?)\`\`\``, 'gs'))].map((match) => match[1]);
-  assert.ok(found.length, `the README has no ${language} block`);
+  const found = [...pages.matchAll(new RegExp(`\`\`\`${language}\n(.*?)\`\`\``, 'gs'))].map((match) => match[1]);
+  assert.ok(found.length, `the pages have no ${language} block`);
   return found;
 }
 
@@ -30,7 +30,9 @@ try {
   assert.equal(readFileSync(`${cwd}/node_modules/holdfast-client/LICENSE`, 'utf8'), readFileSync('LICENSE', 'utf8'));
 
   // These never close their client, so they also show that an idle one lets the process exit.
-  for (const code of blocks('js')) {
+  const [first, ...others] = blocks('js');
+  run('/usr/bin/python3', '-B', resolve('tests/clients/first_example.py'), 'node', '--input-type=module', '-e', first);
+  for (const code of others) {
     assert.match(run('node', '--input-type=module', '-e', code), code.includes('node:test') ? /pass 1\b/ : /fencing token \d+/);
   }
   assert.equal(run('node', '-e', "new (require('holdfast-client').Client)().withLock('k', (lock) => console.log(lock.held))"), 'true\n');

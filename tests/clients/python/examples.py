@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""examples.py WHEEL: installs the library outside the checkout in each documented way, and runs the READMEs' examples."""
+"""examples.py WHEEL: installs the library outside the checkout in each documented way, and runs its pages' examples."""
 
 import os
 import pathlib
@@ -10,7 +10,7 @@ import sys
 import tempfile
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-PAGE = "client/python/README.md"
+PAGE, REFERENCE = "client/python/README.md", "client/python/REFERENCE.md"
 
 
 def blocks(page, language):
@@ -29,11 +29,13 @@ with tempfile.TemporaryDirectory() as folder:
     shutil.copytree(ROOT / "client/python", f"{folder}/repo/client/python")
     run("sh", "-ec", "cd repo; git init -q; git add .; git -c user.name=test -c user.email=test@example.com commit -qm test")
     run(sys.executable, "-m", "venv", "venv")
-    for install in ['pip install "$WHEEL"', *blocks(PAGE, "sh")]:
+    for install in ['pip install "$WHEEL"', *blocks(PAGE, "sh"), *blocks(REFERENCE, "sh")]:
         run("sh", "-ec", install)
-        for page in (PAGE, "README.md"):
-            programs = [block for block in blocks(page, "python") if "def test_" not in block]  # testing_test.py runs those
-            outputs = run("python", "-c", "print('---')\n".join(programs)).split("---")
+        example, _ = blocks(PAGE, "python")  # testing_test.py runs the second
+        run("python", "-B", ROOT / "tests/clients/first_example.py", "python", "-uc", example)
+        preamble, *fragments = blocks(REFERENCE, "python")
+        for start, programs in ((preamble, fragments), ("", blocks("README.md", "python"))):
+            outputs = run("python", "-c", start + "print('---')\n".join(programs)).split("---")
             assert all(re.search(r"fencing token \d+", output) for output in outputs), outputs
         assert list(pathlib.Path(folder).glob("venv/lib/*/site-packages/holdfast/py.typed"))
         run("pip", "uninstall", "-y", "holdfast-client")

@@ -1,0 +1,24 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The libraries' READMEs have the same sections, and state the daemon's default max hold. tests/clients runs their examples."""
+
+import pathlib
+import re
+
+import pytest
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+LANGUAGES = sorted(task.parent.name for task in ROOT.glob("tests/clients/*/task"))
+
+
+@pytest.fixture(params=LANGUAGES)
+def page(request):
+    return (ROOT / "client" / request.param / "README.md").read_text(encoding="utf-8")
+
+
+def test_the_sections(page):
+    assert re.findall(r"^## (.*)", page, re.MULTILINE) == ["Install", "Take a lock", "A lost lock", "Errors", "Testing", "Next"]
+
+
+def test_the_default_max_hold(page):
+    (minutes,) = re.findall(r"kDefaultMaxHold = absl::Minutes\((\d+)\)", (ROOT / "src/base/limits.h").read_text(encoding="utf-8"))
+    assert re.findall(r"lost after (\d+) minutes", page) == [minutes]
