@@ -12,9 +12,12 @@ namespace holdfast::client {
 namespace {
 
 // Unlike an atexit handler, this runs after the program's static destructors, which may use locks.
+// On macOS it could run before them, so there the keys wait for the TTL instead.
+#ifndef __APPLE__
 [[gnu::destructor]] void CloseSessionsAtExit() {
   ExitList<SharedSession>::CallEach(&SharedSession::CloseAtExit);
 }
+#endif
 
 }  // namespace
 

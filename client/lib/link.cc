@@ -22,9 +22,10 @@ void Link::Abandon(const std::shared_ptr<Link>& link) {
   const std::lock_guard<std::mutex> lock(link->listener_mutex_);
   if (std::exchange(link->listener_, nullptr) == nullptr) return;
   // OnDone cannot free it: destroying the last channel joins the thread that runs OnDone.
-  static std::mutex kept_mutex;
+  // Neither is destroyed, because a client may close during exit.
+  static auto* const kKeptMutex = new std::mutex();
   static auto* const kKept = new std::vector<std::shared_ptr<Link>>();
-  const std::lock_guard<std::mutex> keeping(kept_mutex);
+  const std::lock_guard<std::mutex> keeping(*kKeptMutex);
   kKept->push_back(link);
 }
 

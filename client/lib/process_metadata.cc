@@ -8,6 +8,7 @@
 #include <array>
 #include <cerrno>
 #include <climits>
+#include <cstdlib>
 #include <fstream>
 #include <string>
 
@@ -28,13 +29,21 @@ void AddIfPrintable(grpc::ClientContext& context, const char* name, absl::string
   if (IsPrintable(value)) context.AddMetadata(name, std::string(value));
 }
 
+const char* ProgramName() {
+#ifdef __linux__
+  return program_invocation_short_name;
+#else
+  const char* const name = getprogname();
+  return name == nullptr ? "" : name;
+#endif
+}
+
 }  // namespace
 
 void AddProcessMetadata(grpc::ClientContext& context, absl::string_view name) {
-  std::array<char, HOST_NAME_MAX + 1> host = {};
+  std::array<char, _POSIX_HOST_NAME_MAX + 1> host = {};
   gethostname(host.data(), host.size() - 1);
-  AddIfPrintable(context, "holdfast-client-name",
-                 IsPrintable(name) ? name : program_invocation_short_name);
+  AddIfPrintable(context, "holdfast-client-name", IsPrintable(name) ? name : ProgramName());
   AddIfPrintable(context, "holdfast-client-host", host.data());
   context.AddMetadata("holdfast-client-pid", std::to_string(getpid()));
 }
@@ -52,7 +61,7 @@ std::optional<v1::ClientProcess> DescribeProcess(absl::string_view address) {
     uint32_t port = 0;
     if (absl::SimpleAtoi(address.substr(address.rfind(':') + 1), &port)) process.set_port(port);
   } else if (stat(std::string(address).c_str(), &file) == 0) {
-    process.set_socket_device(file.st_dev);
+    process.set_socket_device(static_cast<uint64_t>(file.st_dev));
     process.set_socket_inode(file.st_ino);
   }
   return process;

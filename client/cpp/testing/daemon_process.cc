@@ -7,6 +7,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#ifdef __APPLE__
+#include <crt_externs.h>
+#endif
+
 #include <algorithm>
 #include <cerrno>
 #include <csignal>
@@ -40,10 +44,29 @@ std::string ShortTemporaryFolder() {
   return plain && path.starts_with('/') && path.size() <= 60 ? path : "/tmp";
 }
 
+// Like pipe(), but the programs that this process starts do not inherit the ends.
+int CloseOnExecPipe(int (&ends)[2]) {
+#ifdef __APPLE__  // has no pipe2
+  if (pipe(ends) != 0) return -1;
+  for (const int end : ends) fcntl(end, F_SETFD, FD_CLOEXEC);
+  return 0;
+#else
+  return pipe2(ends, O_CLOEXEC);
+#endif
+}
+
+char** Environment() {
+#ifdef __APPLE__  // a shared library cannot link to `environ` there
+  return *_NSGetEnviron();
+#else
+  return environ;
+#endif
+}
+
 // The environment without what would configure the daemon. It ends with a null.
 std::vector<char*> DaemonEnvironment() {
   std::vector<char*> entries;
-  for (char** entry = environ; entry != nullptr && *entry != nullptr; ++entry) {
+  for (char** entry = Environment(); entry != nullptr && *entry != nullptr; ++entry) {
     if (!absl::StartsWith(*entry, "HOLDFAST_") && !absl::StartsWith(*entry, "LISTEN_") &&
         !absl::StartsWith(*entry, "NOTIFY_SOCKET=")) {
       entries.push_back(*entry);
@@ -78,12 +101,12 @@ absl::StatusOr<std::unique_ptr<DaemonProcess>> DaemonProcess::Start(
 }
 
 absl::Status DaemonProcess::Spawn(std::vector<std::string> command) {
-  // With O_CLOEXEC, no other child of this process keeps the daemon's input open.
+  // No other child of this process may keep the daemon's input open.
   int input[2];
   int output[2];
-  if (pipe2(input, O_CLOEXEC) != 0) return SystemError("create a pipe", errno);
+  if (CloseOnExecPipe(input) != 0) return SystemError("create a pipe", errno);
   stdin_ = input[1];
-  if (pipe2(output, O_CLOEXEC) != 0) {
+  if (CloseOnExecPipe(output) != 0) {
     absl::Status status = SystemError("create a pipe", errno);
     close(input[0]);
     return status;
