@@ -297,7 +297,7 @@ TEST_P(LineTest, AWaitingWriterKeepsReadersOffUntilItGivesUp) {
   AcquireOp late = Waiter("c");
   late.mode = Mode::kShared;
   Do<Busy>("c", late);
-  Expect<Granted>(read).hold_id;  // who reads may read once more
+  Expect<Granted>(read);  // who reads may read once more
   Daemon("c").ForgetEvents();
   PassOn("b", PassOnOp::Kind::kWriterGone, {"b", 0});
   EXPECT_TRUE(Woken("c", ""));

@@ -77,11 +77,9 @@ TEST_P(LookTest, OddKeysAreKeysLikeOthers) {
       "[",   "a*",  "a?b", "[a]", "a[b]", "\\",       "a\\",       "^",
       "[^a", "%41", " ",   "a b", "\"",   "'",        "#h",        "-",
       "$1",  "0",   "%s",  "..",  ",",    "\xc3\xa9", "a\xc3\xa9", std::string(512, 'x')};
-  int64_t n = 0;
   for (const std::string& key : keys) {
     const Granted granted = Expect<Granted>(Acquire(Hold(key, "a")));
     EXPECT_GT(granted.token, 0);
-    ++n;
   }
   for (const std::string& key : keys) {
     EXPECT_EQ(Expect<Busy>(Acquire(Hold(key, "b"))).holders.size(), 1u) << key;

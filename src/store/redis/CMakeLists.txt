@@ -33,3 +33,5 @@ embed_files(holdfast_store_redis
   HEADER src/store/redis/embedded_scripts.h
   NAMESPACE holdfast::redis::scripts
   FILES ${scripts})
+# Some scripts exceed the 65,536 characters that the standard asks of a compiler. GCC and clang have no limit.
+set_property(SOURCE ${CMAKE_BINARY_DIR}/generated/src/store/redis/embedded_scripts.cc PROPERTY COMPILE_OPTIONS -Wno-overlength-strings)
