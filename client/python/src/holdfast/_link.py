@@ -6,6 +6,7 @@ import contextlib
 import errno
 import os
 import ssl
+import sys
 from collections.abc import Sequence
 from dataclasses import dataclass
 
@@ -48,7 +49,7 @@ def connect(loop: Loop, peers: Sequence[Peer], deadline: float) -> Task[tuple[_s
                 peer = pending.pop(sock)
                 if not (code := sock.getsockopt(_socket.SOL_SOCKET, _socket.SO_ERROR)):
                     return sock, peer
-                failure = OSError(code, os.strerror(code))
+                failure = _socket_error(code)
                 loop.close_socket(sock)
         raise failure
     finally:
@@ -56,7 +57,17 @@ def connect(loop: Loop, peers: Sequence[Peer], deadline: float) -> Task[tuple[_s
             loop.close_socket(sock)
 
 
+def _socket_error(code: int) -> OSError:
+    if sys.platform == "win32":  # strerror does not know Winsock's codes
+        import ctypes
+
+        return ctypes.WinError(code)
+    return OSError(code, os.strerror(code))
+
+
 def _begin(loop: Loop, address: Peer) -> _socket.socket:
+    if isinstance(address, bytes) and not hasattr(_socket, "AF_UNIX"):
+        raise OSError("Python has no Unix sockets on this system; use HOST:PORT")
     family = _socket.AF_UNIX if isinstance(address, bytes) else _socket.AF_INET6 if address[2:] else _socket.AF_INET
     sock = loop.open_socket(family)
     try:
@@ -64,7 +75,7 @@ def _begin(loop: Loop, address: Peer) -> _socket.socket:
             sock.setsockopt(_socket.IPPROTO_TCP, _socket.TCP_NODELAY, 1)
             sock.setsockopt(_socket.SOL_SOCKET, _socket.SO_KEEPALIVE, 1)
         if (code := sock.connect_ex(address)) not in (0, errno.EINPROGRESS, getattr(errno, "WSAEWOULDBLOCK", 0)):
-            raise OSError(code, os.strerror(code))
+            raise _socket_error(code)
     except OSError:
         loop.close_socket(sock)
         raise
