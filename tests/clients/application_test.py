@@ -294,6 +294,7 @@ def test_another_librarys_option_name_is_an_error(connect, daemon, driver):
     assert state(daemon, "k").free
 
 
+@pytest.mark.windows
 def test_no_daemon_says_how_to_start_one(connect, folder):
     response = connect(f"unix://{folder}/nothing", connect_timeout_ms=300).start("acquire", "k").result(TIMEOUT)
     assert response["error"] == "unavailable"

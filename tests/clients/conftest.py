@@ -6,7 +6,7 @@ import pathlib
 
 import pytest
 
-from drivers import LANGUAGES, Driver
+from drivers import LANGUAGES, WINDOWS, Driver
 from fake_daemon import FakeDaemon
 from holding_relay import HoldingRelay
 from support.daemon import Daemon
@@ -18,6 +18,7 @@ pytest_plugins = ["support.fixtures"]
 
 def pytest_configure(config):
     config.addinivalue_line("markers", "rows(*starts): checks the table rows whose first cells start so; see tables_test.py")
+    config.addinivalue_line("markers", "windows: also runs under Wine, which has no Unix sockets and starts a driver slowly")
 
 
 @pytest.fixture(scope="session", params=LANGUAGES)
@@ -36,8 +37,14 @@ def own_driver(driver, folder):
 
 
 @pytest.fixture
+def client_certificates(driver):
+    if WINDOWS and driver.language == "dotnet":
+        pytest.skip("Wine cannot import an elliptic-curve key for .NET")
+
+
+@pytest.fixture
 def daemon(stack, folder):
-    return stack.enter_context(Daemon(f"memory:{folder}/state", listen=f"unix://{folder}/daemon"))
+    return stack.enter_context(Daemon(f"memory:{folder}/state", listen=None if WINDOWS else f"unix://{folder}/daemon"))
 
 
 @pytest.fixture

@@ -14,6 +14,8 @@ from support.waiting import TIMEOUT
 
 HERE = pathlib.Path(__file__).resolve().parent
 LANGUAGES = os.environ["LANGS"].split()
+# Set by tests/platforms/windows: the script that starts a driver under Wine.
+WINDOWS = os.environ.get("HOLDFAST_WINDOWS_DRIVER")
 # The runner's own stubs would shadow the Python library.
 TASK_ENV = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
 
@@ -22,8 +24,9 @@ class Driver:
     def __init__(self, language, log=None, env=(), wrapper=()):
         """`log` is a path for its stderr. `wrapper` is a command that executes its arguments."""
         self.language, self.log = language, log
+        command = [WINDOWS, "--driver", language] if WINDOWS else [HERE / language / "task", "driver"]
         with log.open("w") if log else contextlib.nullcontext() as stderr:
-            self.process = subprocess.Popen([*wrapper, HERE / language / "task", "driver"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+            self.process = subprocess.Popen([*wrapper, *command], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                                             stderr=stderr, text=True, env={**TASK_ENV, "GORACE": "halt_on_error=1", **dict(env)})
         self.ids = itertools.count(1)
         self._pending = {}

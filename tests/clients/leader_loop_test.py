@@ -32,6 +32,7 @@ def end(client, loop, name="e"):
 
 
 @pytest.mark.rows("the work returns or fails", "it still leads, and the work returned")
+@pytest.mark.windows
 def test_work_that_returns_resigns_for_the_next_candidate(connect, daemon):
     first, second = connect(daemon.address), connect(daemon.address)
     leading = first.start("lead", "e", value="a")

@@ -29,6 +29,7 @@ def test_a_busy_error_names_the_holders_process_at_another_daemon(connect, drive
     until(lambda: origin in rival.start("acquire", "k", lock="b", wait_ms=1).result(20)["message"], TIMEOUT, "the error names the holder")
 
 
+@pytest.mark.windows
 def test_exclusion_tokens_and_double_release(connect, daemon):
     client = connect(daemon.address)
     first = client.call("acquire", "k")
@@ -44,6 +45,7 @@ def test_exclusion_tokens_and_double_release(connect, daemon):
     until(lambda: state(daemon, "k").free, 5, "close releases")
 
 
+@pytest.mark.windows
 def test_lock_types(connect, daemon):
     client = connect(daemon.address)
     assert [client.error("acquire", "r", lock=name, mode="shared") for name in "ab"] == [None, None]
@@ -55,6 +57,7 @@ def test_lock_types(connect, daemon):
 
 
 @pytest.mark.rows("Python", "Java, C++", "Go, Node", "C#")
+@pytest.mark.windows
 def test_nesting_reenters_and_siblings_do_not(connect, daemon):
     client = connect(daemon.address)
     nested = client.call("nest", "k")
@@ -73,6 +76,7 @@ def test_a_release_that_finds_no_record_names_the_cause(connect, stack, folder):
     assert client.start("release", "k").result(TIMEOUT).get("reason") == "STORE_LOST_IT"
 
 
+@pytest.mark.windows
 def test_a_forced_lock_is_free_only_when_all_its_handles_are_released(connect, daemon):
     client = connect(daemon.address)
     client.call("acquire", "k", owner=client.call("acquire", "j", "k")["owner"])
@@ -133,6 +137,7 @@ def test_a_killed_daemon_loses_locks_and_waiters_get_a_new_session(connect, daem
 
 
 @pytest.mark.rows("with `reconnect_grace`")
+@pytest.mark.windows
 def test_a_resume_keeps_locks_and_waiters_through_a_restart(connect, daemon):
     client = connect(daemon.address, reconnect_grace_ms=LONG)
     client.call("acquire", "k")
@@ -144,6 +149,7 @@ def test_a_resume_keeps_locks_and_waiters_through_a_restart(connect, daemon):
     assert "tokens" in waiter.result(10)
 
 
+@pytest.mark.windows
 def test_a_drain_moves_a_resumable_session(connect, two_daemons):
     first, second = two_daemons
     client = connect(first.address, second.address, reconnect_grace_ms=LONG)
@@ -200,6 +206,7 @@ def test_commands_whose_responses_were_lost_run_once(connect, daemon, proxy):
     until(lambda: all(state(daemon, key).free for key in ("old", "new", "gone")), 10, "nothing is held")
 
 
+@pytest.mark.windows
 def test_a_wrong_address_fails_soon_or_is_skipped(connect, daemon, folder):
     wrong = f"unix://{folder}/nothing"
     client = connect(wrong, connect_timeout_ms=300)
@@ -208,6 +215,8 @@ def test_a_wrong_address_fails_soon_or_is_skipped(connect, daemon, folder):
     connect(wrong, daemon.address).call("acquire", "k")
 
 
+@pytest.mark.windows
+@pytest.mark.usefixtures("client_certificates")
 def test_mutual_tls(connect, stack, folder):
     authority = Authority(folder)
     cert, key = authority.issue("daemon", "DNS:locks.test")
@@ -220,6 +229,7 @@ def test_mutual_tls(connect, stack, folder):
         assert connect(address, connect_timeout_ms=500, **{**tls, **wrong}).error("acquire", "j") == "unavailable"
 
 
+@pytest.mark.windows
 def test_the_token_file_is_read_for_each_stream(connect, stack, folder):
     class Refuser(lock_pb2_grpc.LockServiceServicer):
         def Session(self, _, context):
@@ -238,6 +248,7 @@ def test_the_token_file_is_read_for_each_stream(connect, stack, folder):
         assert client.error("acquire", "k") == error
 
 
+@pytest.mark.windows
 def test_an_election_is_observed_through_a_restart(connect, daemon):
     client = connect(daemon.address, reconnect_grace_ms=LONG)
     client.call("campaign", "e", value="a")

@@ -6,6 +6,8 @@ import concurrent.futures
 import contextlib
 import json
 
+import pytest
+
 from daemon_calls import await_free, await_waiter, cli, state
 from drivers import HERE, LANGUAGES, Client, Driver
 from support.waiting import TIMEOUT, stays, until
@@ -65,6 +67,7 @@ def test_a_lock_passes_from_a_dead_process_to_another_language(connect, driver, 
     assert state(second, "k").free and not held(worker, "k") and worker.error("renew", "k") is not None
 
 
+@pytest.mark.windows
 def test_each_acquire_is_a_new_owner_that_can_wait(connect, daemon):
     client = connect(daemon.address)
     client.call("acquire_sessionless", "k")

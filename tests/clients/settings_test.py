@@ -3,6 +3,8 @@
 
 import pathlib
 
+import pytest
+
 from daemon_calls import state
 from drivers import Client
 from support.access import PolicyFile, by_token, rule, token_of
@@ -16,6 +18,7 @@ def test_release_on_disconnect_excludes_a_reconnect_grace(driver, daemon):
     assert Client(driver).error("connect", addresses=[daemon.address], **options) == "invalid_argument"
 
 
+@pytest.mark.windows
 def test_a_tls_name_may_end_with_a_dot(connect, stack, folder):
     authority = Authority(folder)
     cert, key = authority.issue("daemon", "DNS:locks.test")

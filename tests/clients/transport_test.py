@@ -24,6 +24,8 @@ DAY = 86_400
 
 @pytest.mark.rows("`HOLDFAST_ADDRESS`", "`HOLDFAST_NAMESPACE`", "`HOLDFAST_TLS_CA`", "`HOLDFAST_AUTH_TOKEN`")
 @pytest.mark.parametrize("variable", ["AUTH_TOKEN", "AUTH_TOKEN_FILE"])
+@pytest.mark.windows
+@pytest.mark.usefixtures("client_certificates")
 def test_defaults_come_from_the_environment(driver, stack, folder, fake, variable):
     authority = Authority(folder)
     cert, key = (pathlib.Path(path).read_bytes() for path in authority.issue("daemon", "DNS:locks.test"))
@@ -143,6 +145,7 @@ def test_a_proxys_failure_is_an_outage(connect, stack, fake, status):
 
 @pytest.mark.rows("Client name")
 @pytest.mark.parametrize("name", ["billing 2", "büro"])
+@pytest.mark.windows
 def test_the_client_names_itself(connect, fake, name):
     daemon = fake()
     client = connect(daemon.address, name=name)

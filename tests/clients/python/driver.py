@@ -8,6 +8,7 @@ import contextvars
 import json
 import os
 import sys
+import threading
 import time
 
 import holdfast
@@ -224,9 +225,17 @@ async def respond(request):
     print(json.dumps({"id": number, **response}), flush=True)
 
 
+def read_stdin(loop, requests):
+    """Runs in a thread, because on Windows asyncio cannot read an inherited pipe."""
+    with contextlib.suppress(RuntimeError):  # the loop has ended
+        while data := os.read(sys.stdin.fileno(), 65536):
+            loop.call_soon_threadsafe(requests.feed_data, data)
+        loop.call_soon_threadsafe(requests.feed_eof)
+
+
 async def serve():
     tasks, requests = set(), asyncio.StreamReader(limit=1 << 24)
-    await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(requests), sys.stdin)
+    threading.Thread(target=read_stdin, args=(asyncio.get_running_loop(), requests), daemon=True).start()
     async for line in requests:
         tasks.add(task := asyncio.create_task(respond(json.loads(line))))
         task.add_done_callback(tasks.discard)
