@@ -27,7 +27,7 @@ class InArena {
   }
 
  private:
-  Message* New() { return google::protobuf::Arena::CreateMessage<Message>(&arena_); }
+  Message* New() { return Message::default_instance().New(&arena_); }
 
   google::protobuf::Arena arena_;
   Message* message_ = New();

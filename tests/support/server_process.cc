@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <spawn.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -47,7 +48,9 @@ ServerProcess::~ServerProcess() {
 bool ServerProcess::Start(std::vector<std::string> command) {
   // A test that crashes runs no destructor. The kernel sends this signal when the starting thread
   // ends, so only the main thread can ask for it.
-  if (gettid() == getpid()) command.insert(command.begin(), {"setpriv", "--pdeathsig=KILL", "--"});
+  if (syscall(SYS_gettid) == getpid()) {
+    command.insert(command.begin(), {"setpriv", "--pdeathsig=KILL", "--"});
+  }
   pid_ = Spawn(std::move(command));
   return runs();
 }
@@ -73,12 +76,13 @@ void ServerProcess::Kill(int signal) {
 }
 
 pid_t ServerProcess::Spawn(std::vector<std::string> command) const {
+  // The release build has glibc 2.28, whose posix_spawn cannot change the folder.
+  command.insert(command.begin(), {"env", "-C", folder_});
   std::vector<char*> argv(command.size() + 1);
   for (size_t i = 0; i < command.size(); ++i) argv[i] = command[i].data();
   const std::string log = LogOf(folder_);
   posix_spawn_file_actions_t files;
   posix_spawn_file_actions_init(&files);
-  posix_spawn_file_actions_addchdir_np(&files, folder_.c_str());
   posix_spawn_file_actions_addopen(&files, 1, log.c_str(), O_WRONLY | O_CREAT | O_APPEND, 0600);
   posix_spawn_file_actions_adddup2(&files, 1, 2);
   pid_t pid = -1;
