@@ -17,8 +17,8 @@
 #include "server/config/store_factory.h"
 #include "server/config/tls_files.h"
 #include "server/daemon.h"
-#include "server/process/ca_bundle.h"
 #include "server/process/stdin_watch.h"
+#include "server/process/system_files.h"
 #include "src/base/version.h"
 
 // How jemalloc is to go about it (jemalloc(3)). What a crowd of clients needed goes back to the
@@ -78,7 +78,7 @@ int main(int argc, char** argv) {
   using namespace holdfast::server;
   // As Debian builds it, Abseil looks for deadlocks at each lock that gRPC takes.
   absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
-  UseSystemCaBundle();
+  UseSystemFiles();
   const std::vector<std::string> arguments(argv + 1, argv + argc);
   const auto load = [&arguments] { return LoadOptions(arguments, ProcessEnvironment); };
   const absl::StatusOr<Options> options = load();

@@ -2,6 +2,7 @@
 #include "src/store/postgres/connection.h"
 
 #include <poll.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cstdlib>
@@ -61,6 +62,18 @@ std::vector<std::string> ListOf(const Parameters& parameters, const std::string&
   return {};
 }
 
+// Without a host, the release's libpq looks for a socket in /tmp. Distributions put it elsewhere.
+void PreferSystemSocket(Parameters& server) {
+  constexpr const char* kFolder = "/var/run/postgresql";
+  const auto value = [&server](const char* keyword) {
+    return absl::StrJoin(ListOf(server, keyword), "");
+  };
+  if (server.contains("service") || !value("host").empty() || !value("hostaddr").empty()) return;
+  if (access(absl::StrCat(kFolder, "/.s.PGSQL.", value("port")).c_str(), F_OK) == 0) {
+    server["host"] = kFolder;
+  }
+}
+
 absl::StatusOr<std::vector<Parameters>> SplitByHost(const Parameters& parameters) {
   const size_t count =
       std::max(ListOf(parameters, "host").size(), ListOf(parameters, "hostaddr").size());
@@ -93,7 +106,9 @@ absl::StatusOr<std::vector<Parameters>> HostsOf(const PostgresUrl& url,
   }
   // Only libpq knows a service's hosts, so it has to pass over the standbys.
   if (parameters.contains("service")) parameters.try_emplace("target_session_attrs", "read-write");
-  return SplitByHost(parameters);
+  absl::StatusOr<std::vector<Parameters>> hosts = SplitByHost(parameters);
+  if (hosts.ok()) std::ranges::for_each(*hosts, PreferSystemSocket);
+  return hosts;
 }
 
 absl::Status LockTimeout() {
