@@ -17,6 +17,7 @@ TransportFailure ParseGrpcError(absl::string_view text) {
   if (has("Connection refused") || has("No such file or directory")) {
     return TransportFailure::kNoListener;
   }
+  if (has("Permission denied")) return TransportFailure::kNotPermitted;
   if (has("before receiving SETTINGS") || has("Handshake timed out")) {
     return TransportFailure::kNoResponse;
   }

@@ -11,6 +11,7 @@ namespace holdfast::client {
 enum class TransportFailure {
   kOther,                 // also any status that a daemon returned
   kNoListener,            // the connection was refused, or the socket does not exist
+  kNotPermitted,          // this user may not open the Unix socket
   kNoResponse,            // a deadline passed
   kHttpServer,            // HTTP/1, as on the ports of the console and the HTTP API
   kOtherProtocol,         // such as a store's

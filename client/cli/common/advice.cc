@@ -130,6 +130,9 @@ std::string HowToReach(client::TransportFailure failure, bool tls, bool has_cert
       return "The daemon's certificate has expired, or is not signed by a CA in --tls-ca.";
     case kWrongServerName:
       return "If this is the right daemon, set --tls-server-name to the name in its certificate.";
+    case kNotPermitted:
+      return "This user may not open the daemon's socket. Add the user to the socket's group, and "
+             "log in again.";
     case kNoResponse:
       return "holdfastd or its store may be stopped or overloaded, or the network may be dropping "
              "packets. See the daemon's log, and check --address (or HOLDFAST_ADDRESS).";

@@ -5,6 +5,7 @@
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
+#include <filesystem>
 #include <memory>
 #include <vector>
 
@@ -22,9 +23,24 @@ using Values = std::map<std::string, std::string>;
 
 constexpr size_t kMaxConfigBytes = 64 << 10;
 
+// The daemon's Debian package lets users outside its group list the folder, but not enter it.
+absl::StatusOr<std::string> ReadForbidden(const std::filesystem::path& path) {
+  std::error_code error;
+  bool exists = std::filesystem::exists(std::filesystem::symlink_status(path, error));
+  std::filesystem::directory_iterator entry(path.parent_path(), error);
+  for (; !error && entry != std::filesystem::directory_iterator(); entry.increment(error)) {
+    exists = exists || entry->path().filename() == path.filename();
+  }
+  if (!exists && !error) return "";
+  return absl::Status(exists ? absl::StatusCode::kInvalidArgument : absl::StatusCode::kUnknown,
+                      absl::StrCat("Permission denied. Add this user to the group that owns ",
+                                   path.parent_path().string(), ", or set --config"));
+}
+
 absl::StatusOr<std::string> ReadConfigText(const std::string& path, bool required) {
   const std::unique_ptr<FILE, int (*)(FILE*)> file(fopen(path.c_str(), "re"), fclose);
   if (file == nullptr && !required && (errno == ENOENT || errno == ENOTDIR)) return "";
+  if (file == nullptr && !required && errno == EACCES) return ReadForbidden(path);
   if (file == nullptr) return absl::InvalidArgumentError(strerror(errno));
   std::string text(kMaxConfigBytes + 1, '\0');
   text.resize(fread(text.data(), 1, text.size(), file.get()));
@@ -86,8 +102,8 @@ absl::StatusOr<Values> ReadConfigFile(const std::string& path, bool required,
                                       absl::Span<const ConfigVariable> variables) {
   const absl::StatusOr<std::string> text = ReadConfigText(path, required);
   if (!text.ok()) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("cannot read ", path, ": ", text.status().message()));
+    return absl::Status(text.status().code(),
+                        absl::StrCat("cannot read ", path, ": ", text.status().message()));
   }
   Values values;
   int number = 0;

@@ -22,6 +22,7 @@ struct ConfigVariable {
 
 // The values by name. A file that exists but cannot be read or understood is an error: its caller
 // would otherwise lock in another namespace than everybody else. No error has a value in it.
+// UNKNOWN means that the file is not `required`, and that its folder hides whether it exists.
 absl::StatusOr<std::map<std::string, std::string>> ReadConfigFile(
     const std::string& path, bool required, absl::Span<const ConfigVariable> variables);
 

@@ -203,7 +203,7 @@ std::vector<std::string> OptionNames(const CLI::App& app) {
 // Gives the global options that have neither a flag nor a variable their value from the file, and
 // notes the source of each.
 absl::Status ApplyConfigFile(CLI::App& app, const std::vector<std::string>& arguments,
-                             GlobalOptions& global) {
+                             GlobalOptions& global, std::ostream& err) {
   const CLI::Option* const config = app.get_option("--config");
   const CLI::Option* const token = app.get_option("--auth-token");
   const std::string path = config->count() > 0 ? config->as<std::string>() : kDefaultConfigFile;
@@ -216,7 +216,11 @@ absl::Status ApplyConfigFile(CLI::App& app, const std::vector<std::string>& argu
                          .is_path = absl::StartsWith(option->get_type_name(), "FILE"),
                          .is_secret = option == token});
   }
-  const auto values = ReadConfigFile(path, /*required=*/config->count() > 0, variables);
+  auto values = ReadConfigFile(path, /*required=*/config->count() > 0, variables);
+  if (absl::IsUnknown(values.status())) {  // as after installing the daemon's package of 0.3.0
+    err << "holdfast: warning: " << values.status().message() << "\n";
+    values.emplace();
+  }
   if (!values.ok()) return values.status();
   for (CLI::Option* const option : options) {
     const std::string flag = option->get_name();
@@ -378,7 +382,7 @@ std::variant<CommandLine, int> ParseCommandLine(std::vector<std::string> argumen
     return Complain(err, absl::StrCat(error.what(), advice.empty() ? "" : "\n", advice), chosen);
   }
   line.global.has_address = app.count("--address") > 0;
-  if (const absl::Status read = ApplyConfigFile(app, arguments, line.global); !read.ok()) {
+  if (const absl::Status read = ApplyConfigFile(app, arguments, line.global, err); !read.ok()) {
     return Complain(err, std::string(read.message()), "");
   }
   if (run_app->parsed()) {
