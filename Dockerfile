@@ -1,28 +1,40 @@
 # SPDX-License-Identifier: Apache-2.0
-FROM debian:trixie-slim AS build
+#
+# `docker build .` builds the same programs as `make dist`. To pack a build that you have, add
+# `--build-context programs=build-dist/tree`.
+FROM docker.io/mambaorg/micromamba:2.3.2 AS micromamba
+
+FROM docker.io/library/debian:trixie-slim AS build
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates xz-utils
+COPY --from=micromamba /bin/micromamba /usr/local/bin/
 WORKDIR /src
-COPY scripts/install-deps scripts/
-RUN scripts/install-deps build profile
+COPY scripts/apt-debian scripts/conda-env scripts/install-conda scripts/
+RUN scripts/install-conda --all
 COPY . .
 # For --version: the build context has no .git.
 ARG HOLDFAST_COMMIT
-RUN --mount=type=cache,target=/root/.cache/ccache scripts/build release && strip build-release/bin/holdfast build-release/bin/holdfastd
-RUN scripts/check-hardening build-release/bin/holdfast build-release/bin/holdfastd build-release/compile_commands.json
+RUN --mount=type=cache,target=/root/.cache/ccache scripts/build-dist tree
 
-FROM debian:trixie-slim
-RUN apt-get update \
- && apt-get install -y --no-install-recommends ca-certificates libcares2 libgnutls30t64 libhiredis1.1.0 \
-      libjemalloc2 liblmdb0 libmicrohttpd12t64 libpq5 libprometheus-cpp-core1.0 \
-      libspdlog1.15 libssl3t64 libuv1t64 \
-      libyaml-cpp0.8 libzookeeper-st2 zlib1g \
- && rm -rf /var/lib/apt/lists/* /var/cache/apt/* \
- && groupadd --system --gid 7420 holdfast \
- && useradd --system --uid 7420 --gid 7420 --home-dir /var/lib/holdfast --shell /usr/sbin/nologin holdfast \
- && install -d -o holdfast -g holdfast -m 0750 /var/lib/holdfast
-COPY --from=build /src/build-release/bin/holdfastd /src/build-release/bin/holdfast /usr/bin/
-COPY scripts/image-entry /usr/bin/holdfastd-image-entry
-COPY LICENSE deploy/debian/copyright /usr/share/doc/holdfast/
+FROM scratch AS programs
+COPY --from=build /src/build-dist/tree /
+
+FROM --platform=$BUILDPLATFORM docker.io/library/debian:trixie-slim AS root
+ARG TARGETARCH
+COPY packaging /src/packaging
+COPY scripts/image-entry scripts/unpack-debian /src/scripts/
+COPY --from=programs / /image/usr/
+RUN /src/packaging/image-root /image "$TARGETARCH"
+
+FROM scratch
+COPY --from=root /image /
+ARG HOLDFAST_COMMIT=unknown
+LABEL org.opencontainers.image.title="Holdfast" \
+      org.opencontainers.image.description="The daemon and command line of the Holdfast distributed lock service" \
+      org.opencontainers.image.version="0.4.0" \
+      org.opencontainers.image.revision="$HOLDFAST_COMMIT" \
+      org.opencontainers.image.licenses="Apache-2.0"
 USER 7420:7420
+ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 ENV STATE_DIRECTORY=/var/lib/holdfast
 EXPOSE 7420
 HEALTHCHECK --interval=10s --timeout=3s --start-period=5s CMD ["holdfast", "ping"]

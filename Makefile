@@ -15,7 +15,7 @@ SEQUENCES ?= 300
 SECONDS ?= 60
 MINUTES ?= 10
 
-.PHONY: help run build check test test-clients search-clients test-hosts test-openapi test-sanitizers test-threads test-upgrade test-versions test-console test-monitoring test-kubernetes soak mutation fuzz sim model torture bench bench-instructions bench-profile docs lint lint-workflows format check-build dist check-dist image check-image deb check-deb check-deploy clean
+.PHONY: help run build check test test-clients search-clients test-hosts test-openapi test-sanitizers test-threads test-upgrade test-versions test-console test-monitoring test-kubernetes soak mutation fuzz sim model torture bench bench-instructions bench-profile docs lint lint-workflows format test-arm64 check-build dist static check-release check-dist image check-image deb check-deb check-deploy clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-24s %s\n", $$1 ($$1 == "run" ? " [STORE=URL]" : $$1 == "sim" ? " [SEEDS=N]" : $$1 == "bench" ? " [COMPARE=FILE]" : ""), $$2}' $(MAKEFILE_LIST)
@@ -56,6 +56,9 @@ test-hosts: build ## the client libraries inside real frameworks and behind prox
 
 test-openapi: build ## check the HTTP API against its OpenAPI document with schemathesis
 	@tests/openapi/run
+
+test-arm64: ## cross-build for arm64, and run the quick tests and the archive's and the image's checks under qemu
+	@tests/platforms/arm64
 
 test-sanitizers: ## the same tests with AddressSanitizer and UndefinedBehaviorSanitizer
 	@scripts/install-deps build test
@@ -134,11 +137,11 @@ torture: ## break real stores and daemons, and check that no key has two holders
 	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B tests/torture/mixed.py
 	@/usr/bin/python3 tests/torture/torture.py --failovers='$(FAILOVERS)' --replication=async --replication=acked:1 --replication=acked:2 --partitions=5 --leader-deaths=10
 
-bench: export HOLDFAST_BIN = build-release/bin
+bench: export HOLDFAST_BIN = build-dist/tree/bin
 bench: ## the benchmarks
 	@scripts/install-deps build test bench
 	@scripts/build dev bench_programs
-	@scripts/build release holdfastd
+	@scripts/build-dist tree
 	@build/bin/bench/speed_bench --json build/speed.json $(if $(COMPARE),--compare='$(COMPARE)')
 	@for program in build/bin/bench/{scripts,stall,http,instructions,engine_instructions}_bench; do $$program; done
 	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B tests/bench/tenants/isolation.py
@@ -157,8 +160,8 @@ bench-instructions: ## whether a hot path costs more instructions than it did
 bench-profile: ## where the time goes under each load; as root
 	@scripts/install-deps build test perf
 	@scripts/build dev bench_programs
-	@scripts/build release holdfastd
-	@HOLDFAST_BIN=build-release/bin /usr/bin/python3 tests/bench/profile/where.py
+	@scripts/build-dist tree
+	@HOLDFAST_BIN=build-dist/tree/bin /usr/bin/python3 tests/bench/profile/where.py
 
 docs: build ## regenerate the configuration and CLI references
 	@scripts/generate_reference.py
@@ -175,21 +178,28 @@ format: ## format the C++ sources and the contract
 check-build: ## `make run` in a clean Debian 13, with and without root; CASES=tests compiles the tests there
 	@scripts/check-build $(CASES)
 
-dist: ## the archive and the Python and npm packages, in build-dist
+dist: ## the release: the archive and the Debian, Python and npm packages, in build-dist
 	@scripts/build-dist
 
-check-dist: dist ## use them on a bare glibc, in an empty venv and in an empty npm project
+static: ## add the static command line to build-dist
+	@scripts/build-dist static
+
+check-release: dist ## the end-to-end, library, upgrade and fault suites on the archive's programs, or only SUITES="e2e faults"
+	@scripts/check-release $(SUITES)
+
+check-dist: dist static ## use the artifacts on a bare glibc, in an empty root, in an empty venv and in an empty npm project
 	@scripts/install-deps test python
 	@PYTHONPATH=tests/e2e /usr/bin/python3 -B -m pytest -v -p no:cacheprovider tests/dist
 
 image: ## the container image, without Docker
+	@scripts/build-dist tree
 	@scripts/build-image
 
 check-image: image ## run it as strictly as deploy/ does, and use it
 	@scripts/check-image
 
-deb: ## the Debian packages, in build-release/packages
-	@scripts/build-deb
+deb: dist ## the Debian packages, which build-release/packages links to as well
+	@rm -rf build-release/packages && mkdir -p build-release && ln -s ../build-dist build-release/packages
 
 check-deb: deb ## install, use, upgrade and purge them in a clean Debian
 	@scripts/check-deb
@@ -201,4 +211,4 @@ check-deploy: ## check deploy/, and install the manifests and the chart on a rea
 	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B -m pytest -v -p no:cacheprovider tests/deploy
 
 clean: ## remove what was built (not .deps)
-	@rm -rf build build-debug build-release build-dist build-asan build-tsan build-fuzz build-clang build-macos
+	@rm -rf build build-debug build-release build-dist build-static build-arm64 build-asan build-tsan build-fuzz build-clang build-macos

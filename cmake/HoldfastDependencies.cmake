@@ -3,35 +3,6 @@
 # Outside libraries. Protobuf comes before gRPC, whose configuration needs its targets. Debian has no package
 # file for it; releases since 22 need theirs, to link Abseil.
 
-# Links gRPC, and what of it is Google's, into the programs: a call of it then does not go through the tables of shared
-# libraries, and nothing has to fill those when a program starts. OpenSSL stays the system's, and so does whatever has its
-# own updates.
-function(holdfast_embed_grpc)
-  get_property(targets DIRECTORY PROPERTY IMPORTED_TARGETS)
-  list(FILTER targets INCLUDE REGEX "^(gRPC::|absl::|protobuf::libprotobuf$)")
-  foreach(target IN LISTS targets)
-    get_target_property(configs ${target} IMPORTED_CONFIGURATIONS)
-    foreach(property IN ITEMS IMPORTED_LOCATION LISTS configs)
-      if(NOT property STREQUAL IMPORTED_LOCATION)
-        set(property IMPORTED_LOCATION_${property})
-      endif()
-      get_target_property(library ${target} ${property})
-      string(REGEX REPLACE "\\.so[.0-9]*$" ".a" archive "${library}")
-      if(EXISTS "${archive}")
-        set_target_properties(${target} PROPERTIES ${property} ${archive})
-      endif()
-    endforeach()
-  endforeach()
-  find_library(re2_library libre2.a REQUIRED)
-  set(needs)
-  foreach(target IN ITEMS absl::absl_check absl::absl_log) # Debian 13's
-    if(TARGET ${target})
-      list(APPEND needs ${target})
-    endif()
-  endforeach()
-  set_target_properties(re2::re2 PROPERTIES INTERFACE_LINK_LIBRARIES "${re2_library};${needs}")
-endfunction()
-
 find_package(Threads REQUIRED)
 find_package(Protobuf CONFIG QUIET)
 if(NOT Protobuf_FOUND)
@@ -51,16 +22,15 @@ endif()
 if(HOLDFAST_CLIENT_ONLY)
   return()
 endif()
-find_package(spdlog CONFIG REQUIRED)
 find_package(CLI11 CONFIG REQUIRED)
 find_package(nlohmann_json CONFIG REQUIRED)
+if(HOLDFAST_STATIC_CLI)
+  return()
+endif()
+find_package(spdlog CONFIG REQUIRED)
 find_package(yaml-cpp CONFIG REQUIRED)
 if(NOT TARGET yaml-cpp::yaml-cpp) # the name since 0.8
   add_library(yaml-cpp::yaml-cpp ALIAS yaml-cpp)
-endif()
-
-if(HOLDFAST_EMBED_GRPC)
-  holdfast_embed_grpc()
 endif()
 
 find_package(PkgConfig REQUIRED)
@@ -102,7 +72,7 @@ pkg_check_modules(libpq IMPORTED_TARGET libpq>=14)
 holdfast_optional(POSTGRES "the PostgreSQL store (needs libpq 14)" libpq_FOUND)
 
 # Debian 12's hiredis is too old: scripts/build-hiredis makes a newer one there.
-if(NOT HOLDFAST_CONDA_PREFIX)
+if(NOT HOLDFAST_CONDA_PREFIX AND NOT CMAKE_CROSSCOMPILING)
   set(ENV{PKG_CONFIG_PATH} "${CMAKE_SOURCE_DIR}/.deps/hiredis/lib/pkgconfig:$ENV{PKG_CONFIG_PATH}")
 endif()
 pkg_check_modules(hiredis IMPORTED_TARGET hiredis>=1.2.0)

@@ -9,7 +9,11 @@ endif()
 if(NOT CMAKE_POSITION_INDEPENDENT_CODE)
   add_compile_options(-fPIE)
 endif()
-string(APPEND CMAKE_EXE_LINKER_FLAGS " -pie")
+if(HOLDFAST_STATIC_CLI)
+  string(APPEND CMAKE_EXE_LINKER_FLAGS " -static-pie")
+else()
+  string(APPEND CMAKE_EXE_LINKER_FLAGS " -pie")
+endif()
 add_link_options(LINKER:-z,relro,-z,now,-z,noexecstack)
 
 # The linker needs them too, because it generates the code under link-time optimisation.

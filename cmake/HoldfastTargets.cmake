@@ -4,6 +4,10 @@
 
 include(HoldfastSchedule)
 
+if(NOT HOLDFAST_TESTED_BIN) # scripts/check-release names the archive's programs
+  set(HOLDFAST_TESTED_BIN ${CMAKE_BINARY_DIR}/bin)
+endif()
+
 # holdfast_library(NAME [RECURSE] [EXCLUDE file...] [DEPS target...])
 #
 # A static library of the calling folder's *.cc files (tests excepted; of its subfolders too with
@@ -44,6 +48,9 @@ function(holdfast_program name)
   target_link_libraries(${name} PRIVATE ${ARG_DEPS} holdfast_options)
   holdfast_precompile(${name} ${ARG_DEPS})
   install(TARGETS ${name} COMPONENT ${name})
+  if(CMAKE_BUILD_TYPE STREQUAL Release) # from which the SBOM learns the static libraries
+    target_link_options(${name} PRIVATE LINKER:-Map=$<TARGET_FILE:${name}>.map)
+  endif()
   set_property(GLOBAL APPEND PROPERTY HOLDFAST_PROGRAMS ${name})
 endfunction()
 
@@ -100,7 +107,7 @@ function(holdfast_test_properties name)
   set_tests_properties(${name} PROPERTIES
     LABELS "${ARG_LABEL}"
     TIMEOUT ${ARG_TIMEOUT}
-    ENVIRONMENT "HOLDFAST_ROOT=${CMAKE_SOURCE_DIR};HOLDFAST_BIN=${CMAKE_BINARY_DIR}/bin;${ARG_ENVIRONMENT}")
+    ENVIRONMENT "HOLDFAST_ROOT=${CMAKE_SOURCE_DIR};HOLDFAST_BIN=${HOLDFAST_TESTED_BIN};${ARG_ENVIRONMENT}")
   holdfast_schedule(${name})
 endfunction()
 

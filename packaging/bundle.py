@@ -1,50 +1,64 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Makes a relocatable folder of programs that were built with the conda-forge toolchain."""
+"""Makes a relocatable folder of built programs, with their libraries, licences and SBOM."""
 
-import json
-import platform
 import re
 import shutil
 import subprocess
 import sys
+from collections.abc import Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
-PROGRAMS = ("holdfastd", "holdfast")
-OLDEST_GLIBC = (2, 28)
+import sbom
+from third_party import copy_licences, packages_of
+
+ROOT = Path(__file__).resolve().parents[1]
+VERSION = (ROOT / "VERSION").read_text().strip()
 GLIBC_LIBRARY = re.compile(r"lib(c|m|dl|rt|pthread|resolv)\.so\.\d|ld-linux.*|ld64\..*")
-HEADER_ONLY = ("cli11", "nlohmann_json")
+HEADER_ONLY = ("CLI/CLI.hpp", "nlohmann/json.hpp")
+
+# Each Debian package has its own copy of the libraries, so that either can be installed alone.
+RPATHS = {"holdfastd": "$ORIGIN/../lib/holdfast", "holdfast": "$ORIGIN/../lib/holdfast-client:$ORIGIN/../lib/holdfast"}
 
 # OpenSSL, GnuTLS and p11-kit load configuration and modules from the prefix that conda wrote into them. On a
 # user's machine anyone might be able to create the build's prefix. Only root can create this one.
 RUNTIME_PREFIX = b"/opt/holdfast"
-
-NOTICE = """# Third-party software
-
-The programs include or link the packages below. Their licences are in the folders of the same names.
-Each conda-forge package holds the recipe and patches that built it from the source given here. Paths of the build
-machine were replaced in the libraries, and their symbols stripped. You may replace any library in `lib/holdfast`
-with a compatible build, and debug the programs for that purpose.
-
-| Package | Version | Licence | Source |
-| --- | --- | --- | --- |
-"""
 
 
 def output_of(*command: str | Path) -> str:
     return subprocess.check_output(command, text=True)
 
 
-def needed_libraries(programs: list[Path], toolchain: Path) -> list[Path]:
-    """All that the programs load, directly or not, except glibc."""
-    found: set[Path] = set()
-    pending = list(programs)
-    while pending:
-        for name in output_of("patchelf", "--print-needed", pending.pop()).split():
-            library = toolchain / "lib" / name
-            if not GLIBC_LIBRARY.fullmatch(name) and library not in found:
-                found.add(library)
-                pending.append(library)
-    return sorted(found)
+@dataclass(frozen=True)
+class Build:
+    folder: Path  # of CMake
+    root: Path  # where its libraries are installed: a conda environment or a Debian system
+    binutils: str  # the prefix of the target's strip and readelf
+    machine: str
+    glibc: tuple[int, ...]  # the oldest one that the programs must run on
+
+    def find(self, name: str, *folders: str) -> Path:
+        found = (path for folder in folders if (path := self.root / folder / name).exists())
+        return next(found, None) or sys.exit(f"{self.root} has no {name}")
+
+    def shared_libraries(self, programs: Sequence[str]) -> list[Path]:
+        """All that the programs load, directly or not, except glibc."""
+        found: set[Path] = set()
+        pending = [self.folder / "bin" / name for name in programs]
+        while pending:
+            for name in re.findall(r"\(NEEDED\).*\[(.+)\]", output_of(f"{self.binutils}readelf", "--dynamic", pending.pop())):
+                if GLIBC_LIBRARY.fullmatch(name):
+                    continue
+                if (library := self.find(name, "lib", f"usr/lib/{self.machine}-linux-gnu")) not in found:
+                    found.add(library)
+                    pending.append(library)
+        return sorted(found)
+
+    def static_libraries(self, programs: Sequence[str]) -> list[Path]:
+        """The archives from which the linker took code, and the libraries that are only headers."""
+        maps = "".join((self.folder / f"bin/{name}.map").read_text() for name in programs)
+        archives = set(re.findall(r"^(/.+?\.a)\(", maps, re.MULTILINE))  # our own have relative paths
+        return [*map(Path, archives), *(self.find(name, "include", "usr/include") for name in HEADER_ONLY)]
 
 
 def replace_prefix(content: bytes, prefix: bytes) -> bytes:
@@ -56,56 +70,40 @@ def replace_prefix(content: bytes, prefix: bytes) -> bytes:
     return re.sub(re.escape(prefix) + b"[^\0]*", padded, content)
 
 
-def copy_relocatable(source: Path, target: Path, rpath: str, toolchain: Path) -> None:
-    binutils = f"{toolchain}/bin/{platform.machine()}-conda-linux-gnu"
+def copy_stripped(source: Path, target: Path, build: Build) -> None:
     target.parent.mkdir(parents=True, exist_ok=True)
-    subprocess.check_call([f"{binutils}-strip", "--strip-unneeded", "-o", target, source.resolve()])
-    target.write_bytes(replace_prefix(target.read_bytes(), bytes(toolchain)))
+    subprocess.check_call([f"{build.binutils}strip", "--strip-unneeded", "-o", target, source.resolve()])
     target.chmod(0o755)
-    subprocess.check_call(["patchelf", "--force-rpath", "--set-rpath", rpath, target])
-    versions = output_of(f"{binutils}-readelf", "--version-info", target)
-    for major, minor in re.findall(r"Name: GLIBC_(\d+)\.(\d+)", versions):
-        if (int(major), int(minor)) > OLDEST_GLIBC:
-            sys.exit(f"{source} needs glibc {major}.{minor}")
 
 
-def source_url(package: Path) -> str:
-    recipe = next(path for name in ("rendered_recipe.yaml", "meta.yaml") if (path := package / "info/recipe" / name).exists())
-    url = re.search(r"\burl:[\s-]+(\w+://\S+)", recipe.read_text())
-    return url[1] if url else "see the recipe"
+def make_relocatable(file: Path, rpath: str, build: Build) -> None:
+    file.write_bytes(replace_prefix(file.read_bytes(), bytes(build.root)))
+    subprocess.check_call(["patchelf", "--force-rpath", "--set-rpath", rpath, file])
+    for major, minor in re.findall(r"Name: GLIBC_(\d+)\.(\d+)", output_of(f"{build.binutils}readelf", "--version-info", file)):
+        if (int(major), int(minor)) > build.glibc:
+            sys.exit(f"{file.name} needs glibc {major}.{minor}")
 
 
-def copy_licences(libraries: list[Path], toolchain: Path, target: Path) -> None:
-    """Fails if a library has no package, or a package no licence text."""
-    unclaimed = {f"lib/{library.name}" for library in libraries if not library.name.startswith("libzookeeper")}
-    rows = []
-    for path in sorted((toolchain / "conda-meta").glob("*.json")):
-        record = json.loads(path.read_text())
-        name = record["name"]
-        if unclaimed.isdisjoint(record["files"]) and name not in HEADER_ONLY:
-            continue
-        unclaimed.difference_update(record["files"])
-        package = Path(record["extracted_package_dir"])
-        texts = [folder for kind in ("info", "share") if (folder := package / kind / "licenses").exists()]
-        if not texts:
-            sys.exit(f"{package} has no licence. If conda's cache was cleaned, delete {toolchain} and try again.")
-        shutil.copytree(texts[0], target / name)
-        rows.append((name, f"{record['version']} {record['build']}", record["license"], source_url(package)))
-    if unclaimed:
-        sys.exit(f"no package has {sorted(unclaimed)}")
-
-    zookeeper = toolchain / "share/zookeeper"
-    shutil.copytree(zookeeper, target / "zookeeper", ignore=shutil.ignore_patterns("version"))
-    rows.append(("zookeeper", (zookeeper / "version").read_text().strip(), "Apache-2.0", "Debian's source package zookeeper"))
-    (target / "README.md").write_text(NOTICE + "".join(f"| {' | '.join(row)} |\n" for row in rows))
+def write_notices(build: Build, programs: Sequence[str], name: str, target: Path) -> None:
+    """Writes the licences and the SBOM of the artifact `name`, which has these programs."""
+    shared = packages_of(build.shared_libraries(programs), build.root)
+    static = packages_of(build.static_libraries(programs), build.root)
+    target.mkdir(parents=True)
+    shutil.copy(ROOT / "LICENSE", target)
+    packages = sorted({*shared, *static})
+    copy_licences(packages, target / "third-party")
+    components = [sbom.component(package, "shared" if package in shared else "static") for package in packages]
+    sbom.write(target / sbom.NAME, name, VERSION, components)
 
 
-def bundle(built: Path, toolchain: Path, target: Path) -> None:
-    """Writes bin, lib/holdfast and share/doc/holdfast/third-party below `target`."""
-    programs = [built / name for name in PROGRAMS]
-    libraries = needed_libraries(programs, toolchain)
+def bundle(build: Build, programs: Sequence[str], name: str, tree: Path) -> None:
+    """Writes bin, lib/holdfast and share/doc/holdfast below `tree`."""
+    libraries = build.shared_libraries(programs)
     for program in programs:
-        copy_relocatable(program, target / "bin" / program.name, "$ORIGIN/../lib/holdfast", toolchain)
+        copy_stripped(build.folder / "bin" / program, tree / "bin" / program, build)
+        if libraries:
+            make_relocatable(tree / "bin" / program, RPATHS[program], build)
     for library in libraries:
-        copy_relocatable(library, target / "lib/holdfast" / library.name, "$ORIGIN", toolchain)
-    copy_licences(libraries, toolchain, target / "share/doc/holdfast/third-party")
+        copy_stripped(library, tree / "lib/holdfast" / library.name, build)
+        make_relocatable(tree / "lib/holdfast" / library.name, "$ORIGIN", build)
+    write_notices(build, programs, name, tree / "share/doc/holdfast")

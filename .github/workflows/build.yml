@@ -50,9 +50,9 @@ jobs:
       fail-fast: false
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
-        target: [check-dist, check-deb, check-image, check-build]
+        target: [check-dist check-deb check-image check-release, check-build] # the first four check one build
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 120
+    timeout-minutes: 300
     container:
       image: debian:12
       options: --init --privileged # for chroot and mounts
@@ -60,6 +60,8 @@ jobs:
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates curl git make
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the upgrade checks build the previous release
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - if: startsWith(github.ref, 'refs/tags/')
         run: test "$GITHUB_REF_NAME" = "v$(cat VERSION)"
@@ -67,14 +69,11 @@ jobs:
         with:
           init-shell: none
       - run: make lint-workflows ${{ matrix.target }}
-      - if: matrix.target == 'check-dist' || matrix.target == 'check-deb'
+      - if: matrix.target != 'check-build'
         uses: actions/upload-artifact@v4
         with:
-          name: ${{ matrix.target == 'check-dist' && 'dist' || 'deb' }}-${{ runner.arch }}
+          name: dist-${{ runner.arch }}
           if-no-files-found: error
           path: |
-            build-dist/holdfast*.tar.gz
-            build-dist/holdfast*.tgz
-            build-dist/holdfast*.whl
+            build-dist/holdfast*
             build-dist/SHA256SUMS
-            build-release/packages/*.deb

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <grpc/support/log.h>
 #include <grpcpp/version_info.h>
+#ifdef HOLDFAST_STATIC_CLI
+#include <nss.h>
+#endif
 
 #include <cstdlib>
 #include <iostream>
@@ -31,6 +34,11 @@ void SilenceGrpc() {
 int main(int argc, char** argv) {
   using namespace holdfast::cli;
   ReserveStandardDescriptors();
+#ifdef HOLDFAST_STATIC_CLI
+  // Any other source in nsswitch.conf would load the host's glibc beside the linked one.
+  __nss_configure_lookup("hosts", "files dns");
+  __nss_configure_lookup("passwd", "files");
+#endif
   // What gRPC complains of comes back as a status, which is explained.
   if (std::getenv("GRPC_VERBOSITY") == nullptr) SilenceGrpc();
   const std::vector<std::string> arguments(argv + 1, argv + argc);

@@ -35,6 +35,9 @@ holdfast_bench(engine_instructions_bench SOURCES engine_instructions_bench.cc
   DEPS holdfast_server allocator)
 add_dependencies(bench_programs engine_instructions_bench)
 
+if(NOT HOLDFAST_TESTS)
+  return()
+endif()
 # That it runs, not how fast.
 add_custom_target(bench_smoke_programs ALL DEPENDS speed_bench echo_server relay_server)
 add_test(NAME bench_smoke COMMAND speed_bench --rounds 1 --round-ms 20 --idle-sessions 20

@@ -1,9 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The archive, unpacked below a path with a space, in a root that holds only glibc."""
 
-import os
 import pathlib
-import platform
 import re
 import shutil
 import subprocess
@@ -11,6 +9,7 @@ import urllib.request
 
 import pytest
 
+from release import ARCHIVE, DIST, MACHINE, ROOT, SYSROOT, VERSION, in_root
 from support.certificates import Authority
 from support.etcd_group import EtcdGroup
 from support.ports import free_ports
@@ -19,21 +18,23 @@ from support.process import Program
 from support.redis_server import RedisServer
 from support.zookeeper_group import ZooKeeperGroup
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-DIST = ROOT / "build-dist"
-VERSION = (ROOT / "VERSION").read_text().strip()
-NAME = f"holdfast-{VERSION}-linux-{platform.machine()}"
 GLIBC_FILES = ["ld-*", "libc.*", "libm.*", "libdl.*", "librt.*", "libpthread.*", "libresolv.*", "libnss_files.*"]
 ADDRESS = "unix:///tmp/holdfast.sock"
-ENTER = 'mount --rbind /proc "$0/proc" && mount --rbind /dev "$0/dev" && exec chroot "$0" "$@"'
+
+
+def glibc_folder(version):
+    if SYSROOT:
+        return pathlib.Path(SYSROOT, f"usr/lib/{MACHINE}-linux-gnu")
+    subdir = "linux-64" if MACHINE == "x86_64" else f"linux-{MACHINE}"
+    prefix = subprocess.check_output([ROOT / "scripts/conda-env", f"glibc-{version}", f"sysroot_{subdir}={version}"], text=True)
+    (folder,) = pathlib.Path(prefix.strip()).glob("*/sysroot/lib64")
+    return folder
 
 
 class BareRoot:
     def __init__(self, path, glibc):
         self.path = path
-        subdir = "linux-64" if platform.machine() == "x86_64" else f"linux-{platform.machine()}"
-        prefix = subprocess.check_output([ROOT / "scripts/conda-env", f"glibc-{glibc}", f"sysroot_{subdir}={glibc}"], text=True)
-        (libraries,) = pathlib.Path(prefix.strip()).glob("*/sysroot/lib64")
+        libraries = glibc_folder(glibc)
         for folder in ("lib64", "etc", "tmp", "proc", "dev", "bin"):
             (path / folder).mkdir()
         (path / "lib").symlink_to("lib64")
@@ -43,16 +44,14 @@ class BareRoot:
                     shutil.copy(file, path / "lib64")
         (path / "etc/hosts").write_text("127.0.0.1 localhost redis.test other.test\n")
         (path / "etc/nsswitch.conf").write_text("hosts: files\n")
-        self.installed = path / "my tools" / NAME
+        self.installed = path / "my tools" / ARCHIVE
         self.installed.parent.mkdir()
-        subprocess.check_call(["tar", "-xf", DIST / f"{NAME}.tar.gz", "--no-same-owner", "-C", self.installed.parent])
+        subprocess.check_call(["tar", "-xf", DIST / f"{ARCHIVE}.tar.gz", "--no-same-owner", "-C", self.installed.parent])
         for program in ("holdfastd", "holdfast"):
-            (path / "bin" / program).symlink_to(f"/my tools/{NAME}/bin/{program}")
+            (path / "bin" / program).symlink_to(f"/my tools/{ARCHIVE}/bin/{program}")
 
     def command(self, program, *arguments):
-        user = ["--map-root-user"] if os.geteuid() else []
-        return ["env", "-i", "PATH=/usr/sbin:/usr/bin:/bin", "unshare", "--mount", *user, "sh", "-c", ENTER,
-                self.path, f"/bin/{program}", *arguments]
+        return in_root(self.path, f"/bin/{program}", *arguments)
 
     def daemon(self, store, *options):
         shutil.rmtree(self.path / "tmp")
@@ -67,7 +66,7 @@ class BareRoot:
         return "demo" in subprocess.check_output(command, text=True, timeout=60)
 
 
-@pytest.fixture(scope="module", params=["2.28", "2.34"])
+@pytest.fixture(scope="module", params=["debian"] if SYSROOT else ["2.28", "2.34"])
 def root(request, tmp_path_factory):
     return BareRoot(tmp_path_factory.mktemp("root"), request.param)
 
@@ -85,11 +84,6 @@ def tls_redis(root, tmp_path_factory):
         yield port
 
 
-def test_the_checksums_cover_every_package():
-    checked = subprocess.check_output(["sha256sum", "--check", "SHA256SUMS"], cwd=DIST, text=True)
-    assert len(checked.splitlines()) == 5 and f"{NAME}.tar.gz: OK" in checked
-
-
 @pytest.mark.parametrize("program", ["holdfastd", "holdfast"])
 def test_the_version_names_the_commit(root, program):
     printed = subprocess.check_output(root.command(program, "--version"), text=True)
@@ -99,8 +93,9 @@ def test_the_version_names_the_commit(root, program):
 def test_it_has_manuals_completions_and_licences(root):
     for name in ("man/man1/holdfast-run.1.gz", "man/man8/holdfastd.8.gz", "bash-completion/completions/holdfast",
                  "zsh/site-functions/_holdfast", "fish/vendor_completions.d/holdfast.fish", "doc/holdfast/LICENSE",
-                 "doc/holdfast/third-party/libmicrohttpd/COPYING", "doc/holdfast/third-party/zookeeper/copyright"):
+                 "doc/holdfast/third-party/libzookeeper-st2/copyright"):
         assert (root.installed / "share" / name).stat().st_size > 0
+    assert list(root.installed.glob("share/doc/holdfast/third-party/libmicrohttpd*/*"))
 
 
 def test_no_file_refers_to_the_build_folder(root):
@@ -143,3 +138,15 @@ def test_an_unknown_ca_or_another_name_is_refused(root, tls_redis, url):
 def test_the_versioned_stores(root, tmp_path, group):
     with group(tmp_path) as servers, root.daemon(servers.url):
         assert root.takes_a_lock()
+
+
+def test_postgres_is_found_where_debians_libpq_would_look(root):
+    with PostgresServer("unix_socket_directories = '.'") as server:
+        for folder in ("var/run/postgresql", "etc/postgresql-common"):
+            (root.path / folder).mkdir(parents=True)
+        socket = f".s.PGSQL.{server.port}"
+        (root.path / "var/run/postgresql" / socket).hardlink_to(server.data / socket)
+        (root.path / "etc/postgresql-common/pg_service.conf").write_text(f"[locks]\nhost=127.0.0.1\nport={server.port}\n")
+        for url in (f"postgresql://holdfast@:{server.port}/postgres", "postgresql://holdfast@/postgres?service=locks"):
+            with root.daemon(url):
+                assert root.takes_a_lock()

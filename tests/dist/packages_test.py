@@ -2,7 +2,6 @@
 """From an empty project to a passing test, with the built packages."""
 
 import os
-import pathlib
 import re
 import shutil
 import subprocess
@@ -11,9 +10,8 @@ import time
 
 import pytest
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-DIST = ROOT / "build-dist"
-VERSION = (ROOT / "VERSION").read_text().strip()
+from release import DIST, ROOT, VERSION
+
 LIMIT_SECONDS = 60
 
 

@@ -33,18 +33,14 @@ def check(*files):
     return done.stderr
 
 
-def test_a_package_built_with_the_release_flags_passes(folder):
+def test_a_program_built_with_the_release_flags_passes(folder):
     (folder / "CMakeLists.txt").write_text(f"""cmake_minimum_required(VERSION 3.25)
         project(sample CXX)
         include({ROOT}/cmake/HoldfastHardening.cmake)
-        add_executable(sample main.cc)
-        install(TARGETS sample)
-        set(CPACK_PACKAGE_CONTACT none)
-        include(CPack)""")
-    run(folder, "cmake -B . -G Ninja -DCMAKE_BUILD_TYPE=Release -DCMAKE_EXPORT_COMPILE_COMMANDS=ON; ninja; cpack -G DEB")
-    [package] = folder.glob("*.deb")
+        add_executable(sample main.cc)""")
+    run(folder, "cmake -B . -G Ninja -DCMAKE_BUILD_TYPE=Release -DCMAKE_EXPORT_COMPILE_COMMANDS=ON; ninja")
     commands = folder / "compile_commands.json"
-    assert check(package, commands) == ""
+    assert check(folder / "sample", commands) == ""
     commands.write_text(commands.read_text() + '\n"command": "c++ -O2 -c other.cc"')
     assert check(commands).endswith("lacks: stack-protector FORTIFY\n")
 
