@@ -2,6 +2,7 @@
 //
 // holdfastd. Exit codes as in sysexits.h: 64 wrong options, 69 the store, an address or a TLS file
 // cannot be used.
+#include <grpcpp/version_info.h>
 #include <sysexits.h>
 #include <unistd.h>
 
@@ -19,6 +20,7 @@
 #include "server/daemon.h"
 #include "server/process/stdin_watch.h"
 #include "server/process/system_files.h"
+#include "src/base/grpc_polling.h"
 #include "src/base/version.h"
 
 // How jemalloc is to go about it (jemalloc(3)). What a crowd of clients needed goes back to the
@@ -79,6 +81,7 @@ int main(int argc, char** argv) {
   // As Debian builds it, Abseil looks for deadlocks at each lock that gRPC takes.
   absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
   UseSystemFiles();
+  holdfast::ReadGrpcOnWaitingThreads(GRPC_CPP_VERSION_MINOR);
   const std::vector<std::string> arguments(argv + 1, argv + argc);
   const auto load = [&arguments] { return LoadOptions(arguments, ProcessEnvironment); };
   const absl::StatusOr<Options> options = load();

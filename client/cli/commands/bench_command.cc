@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // bench: how fast the daemon is that the user has, with the store that it has.
+#include <grpcpp/version_info.h>
 #include <nlohmann/json.hpp>
 
 #include "absl/strings/str_cat.h"
@@ -10,10 +11,12 @@
 #include "client/cli/common/connection.h"
 #include "client/cli/common/exit_codes.h"
 #include "client/cli/common/report.h"
+#include "src/base/grpc_polling.h"
 
 namespace holdfast::cli {
 
 int Execute(const GlobalOptions& global, const BenchOptions& options) {
+  ReadGrpcOnWaitingThreads(GRPC_CPP_VERSION_MINOR);
   const Report report(global);
   std::string address;
   const auto channel = ConnectToServing(global, &address);
