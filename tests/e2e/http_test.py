@@ -225,7 +225,9 @@ def test_unusual_requests_work_or_are_told_the_cause(stack: ExitStack, memory: s
     packed = api.send("acquire", gzip.compress(b'{"key": "k"}'), {"Content-Encoding": "gzip"}).wait()
     assert (packed.outcome[0], packed.body["field"], packed.response.headers["Accept-Encoding"]) == (415, "Content-Encoding", "identity")
     assert "UTF-16" in api.send("acquire", '{"key": "k"}'.encode("utf-16")).wait().body["detail"]
-    assert api.send("acquire", b"", {"Content-Length": None, "Transfer-Encoding": "gzip, chunked"}).wait().outcome[0] == 501
+    unknown = api.send("acquire", b"", {"Content-Length": None, "Transfer-Encoding": "gzip, chunked"}).response
+    unknown.begin()  # the release's libmicrohttpd sends its own page
+    assert unknown.status == 501 and b"Transfer-Encoding" in unknown.read()
     assert api.post("acquire", {"Content-Encoding": "utf-8"}, key="k", mode="permit", limit=1.0).outcome == OK
     for name in ("acquire", "hold"):
         waiter = api.begin(name, key="k", mode="permit", limit=1, wait="1m")
