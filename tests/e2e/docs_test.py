@@ -135,10 +135,10 @@ def test_the_index_lists_every_page():
 
 
 def test_make_targets_exist():
-    named = {target for page in MANUAL for target in re.findall(r"`make ([a-z-]+)", text_of(page))}
+    named = {target for page in MANUAL for target in re.findall(r"`make ([a-z0-9-]+)", text_of(page))}
     named |= {command.split()[1] for page in MANUAL for command in commands(page, "make")}
     assert "run" in named
-    assert named - set(re.findall(r"^([a-z-]+):", text_of("Makefile"), re.MULTILINE)) == set()
+    assert named - set(re.findall(r"^([a-z0-9-]+):", text_of("Makefile"), re.MULTILINE)) == set()
 
 
 def test_the_references_are_current():
