@@ -7,7 +7,6 @@
 
 #include <sys/socket.h>
 
-#include <grpcpp/server_posix.h>
 #include <unistd.h>
 #include <optional>
 
@@ -79,7 +78,6 @@ class Serving final : public GrpcServer {
 
  private:
   void StartAccepting();
-  void ServeWithPeerCredentials(int file, const FileId& listener);
   // gRPC closes a connection at a shutdown, but not before the client has read what was written
   // last, and one that stands still never does. What it reads or writes fails after this.
   void CutClients() const;
@@ -89,6 +87,7 @@ class Serving final : public GrpcServer {
   std::vector<std::unique_ptr<Service>> services_;
   HealthService* health_;
   std::unique_ptr<grpc::experimental::ExternalConnectionAcceptor> tcp_connections_;
+  std::unique_ptr<grpc::experimental::ExternalConnectionAcceptor> unix_connections_;
   std::unique_ptr<grpc::Server> server_;
   std::vector<ListenSocket> sockets_;
   std::vector<std::string> addresses_;
@@ -104,6 +103,8 @@ absl::Status Serving::Start(const TlsFiles* tls, const Front& front, GrpcThread*
   using Type = grpc::ServerBuilder::experimental_type::ExternalConnectionType;
   tcp_connections_ = builder.experimental().AddExternalConnectionAcceptor(
       Type::FROM_FD, tls == nullptr ? grpc::InsecureServerCredentials() : TlsCredentials(*tls));
+  unix_connections_ = builder.experimental().AddExternalConnectionAcceptor(
+      Type::FROM_FD, grpc::InsecureServerCredentials());
   server_ = builder.BuildAndStart();
   if (server_ == nullptr) return absl::UnavailableError("cannot start the gRPC server");
   SetServing(false);
@@ -124,18 +125,14 @@ void Serving::StartAccepting() {
     const bool is_tcp = !unix_listeners.contains(listener);
     clients_.Add(file, is_tcp && has_tls_);
     accepted_.insert_or_assign(file, KnownSocket(file));
-    if (!is_tcp) return ServeWithPeerCredentials(file, unix_listeners.at(listener));
     grpc::experimental::ExternalConnectionAcceptor::NewConnectionParameters connection;
     connection.listener_fd = listener;
     connection.fd = file;
-    tcp_connections_->HandleNewConnection(&connection);
+    if (is_tcp) return tcp_connections_->HandleNewConnection(&connection);
+    const auto hand_over = [&] { unix_connections_->HandleNewConnection(&connection); };
+    if (!clients_.AddUnixPeer(file, unix_listeners.at(listener), hand_over)) close(file);
   };
   acceptor_.emplace(std::move(listeners), FilesForConnections(), on_connection);
-}
-
-void Serving::ServeWithPeerCredentials(int file, const FileId& listener) {
-  const auto hand_over = [&] { grpc::AddInsecureChannelFromFd(server_.get(), file); };
-  if (!clients_.AddUnixPeer(file, listener, hand_over)) close(file);
 }
 
 void Serving::CutClients() const {

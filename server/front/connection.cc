@@ -60,9 +60,9 @@ struct Connections::Known {
   Known(Connections* all, Id its_id, uint64_t lane, PeerCredentials peer,
         std::shared_ptr<ClientSocket> socket)
       : connections(*all),
-        id(std::move(its_id)),
+        id(its_id),
         shared(
-            lane, PrincipalOf(id.first), std::move(peer), all->max_unsent_bytes_,
+            lane, PrincipalOf(id), std::move(peer), all->max_unsent_bytes_,
             [bulk = all->bulk_, lane](std::function<void()> work) {
               bulk->Post(lane, std::move(work));
             },
@@ -74,7 +74,7 @@ struct Connections::Known {
       // Another call may have come meanwhile, and have made it known again.
       if (it != connections.known_.end() && it->second.expired()) connections.known_.erase(it);
     }
-    grpc_auth_context_release(id.first);
+    grpc_auth_context_release(id);
   }
   Known(const Known&) = delete;
   Known& operator=(const Known&) = delete;
@@ -86,24 +86,22 @@ struct Connections::Known {
 
 std::shared_ptr<Connection> Connections::Of(grpc::ServerContextBase& context) {
   grpc_auth_context* const name = grpc_call_auth_context(context.c_call());
-  std::optional<UnixPeers::Accepted> local;
-  if (name == nullptr) local = unix_peers_.Find(context.peer());
-  const Id id = {name, local.has_value() ? local->serial : 0};
   std::shared_ptr<Known> known;
   {
     const std::lock_guard<std::mutex> lock(mutex_);
-    std::weak_ptr<Known>& entry = known_[id];
+    std::weak_ptr<Known>& entry = known_[name];
     known = entry.lock();
     if (known == nullptr) {
       PeerCredentials peer{context.peer()};
       std::shared_ptr<ClientSocket> socket = sockets_.Find(peer.address);
+      std::optional<UnixPeers::Accepted> local = unix_peers_.Find(peer.address);
       if (local.has_value()) {
         peer = PeerCredentialsOf(std::move(local->peer));
       } else if (has_policy_) {
         peer = PeerCredentialsOf(name, std::move(peer.address));
       }
       entry = known =
-          std::make_shared<Known>(this, id, ++last_lane_, std::move(peer), std::move(socket));
+          std::make_shared<Known>(this, name, ++last_lane_, std::move(peer), std::move(socket));
       if (local.has_value()) known->shared.accepted = local->socket;
     } else {
       grpc_auth_context_release(name);

@@ -104,8 +104,7 @@ class Connections {
 
  private:
   struct Known;
-  // Its authentication context, or where it has none, its UnixPeers serial.
-  using Id = std::pair<grpc_auth_context*, uint64_t>;
+  using Id = grpc_auth_context*;
 
   const size_t max_unsent_bytes_;
   const bool has_policy_;

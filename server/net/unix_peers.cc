@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/net/unix_peers.h"
 
-#include <grpcpp/version_info.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/un.h>
@@ -20,8 +19,6 @@
 
 namespace holdfast::server {
 namespace {
-
-#define HOLDFAST_GRPC_CLOSES_EARLY (GRPC_CPP_VERSION_MINOR >= 65)
 
 // The connection that this thread is giving to gRPC.
 struct HandOver {
@@ -63,7 +60,7 @@ bool UnixPeers::Add(int file, const FileId& listener, absl::FunctionRef<void()> 
   g_hand_over = {file, last_serial_};
   lock.unlock();
   hand_over();
-  if (!std::exchange(g_hand_over, {}).is_named && HOLDFAST_GRPC_CLOSES_EARLY) {
+  if (!std::exchange(g_hand_over, {}).is_named) {
     static std::once_flag warned;
     std::call_once(warned, [] {
       LogWarn("Unix socket peers are anonymous: this release of gRPC cannot identify them safely");
@@ -76,21 +73,20 @@ bool UnixPeers::Add(int file, const FileId& listener, absl::FunctionRef<void()> 
 
 std::optional<UnixPeers::Accepted> UnixPeers::Find(absl::string_view peer) const {
   int file = 0;
-  if (!absl::ConsumePrefix(&peer, HOLDFAST_GRPC_CLOSES_EARLY ? "unix:" : "fd:") ||
+  if (!absl::ConsumePrefix(&peer, "unix:") ||
       !absl::SimpleAtoi(peer.substr(0, peer.find('-')), &file)) {
     return std::nullopt;
   }
   const std::lock_guard<std::mutex> lock(mutex_);
   const auto found = by_file_.find(file);
-  if (found == by_file_.end()) return std::nullopt;
-  if (HOLDFAST_GRPC_CLOSES_EARLY && peer != PathOfPeer(file, found->second.serial))
+  if (found == by_file_.end() || peer != PathOfPeer(file, found->second.serial)) {
     return std::nullopt;
+  }
   return found->second;
 }
 
 }  // namespace holdfast::server
 
-#if HOLDFAST_GRPC_CLOSES_EARLY
 // Also hides the address that the client bound its socket to, with which it could pose as another.
 extern "C" int getpeername(int file, sockaddr* address, socklen_t* size) noexcept {
   auto& hand_over = holdfast::server::g_hand_over;
@@ -106,4 +102,3 @@ extern "C" int getpeername(int file, sockaddr* address, socklen_t* size) noexcep
   hand_over.is_named = true;
   return 0;
 }
-#endif

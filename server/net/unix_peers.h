@@ -2,13 +2,10 @@
 //
 // Who is at the other end of each Unix socket connection.
 //
-// gRPC does not expose a call's socket, only the name of its peer. Before 1.65 it names a
-// connection from AddInsecureChannelFromFd "fd:N", and closes that descriptor only when the
-// connection's last call is destroyed. So while a call exists, its number cannot come to mean
-// another client.
-//
-// Later releases close it earlier, so the name must have the connection's serial too. They take it
-// from getpeername, which unix_peers.cc overrides while a connection is handed over.
+// gRPC does not expose a call's socket, only the name of its peer, which it takes from getpeername.
+// unix_peers.cc overrides that function while a connection is handed over, and names the peer by
+// descriptor and serial. The descriptor alone is not enough: gRPC may close it while a call still
+// exists, and the number can then come to mean another client.
 #pragma once
 
 #include <cstdint>

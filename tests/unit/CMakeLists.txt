@@ -18,7 +18,7 @@ target_include_directories(unit_store_etcd SYSTEM PRIVATE ${CMAKE_BINARY_DIR}/ge
 unit_tests(store_versioned holdfast_store_versioned test_support)
 unit_tests(store_zookeeper holdfast_store_zookeeper)
 # ThreadSanitizer leaves out the cases that run a gRPC server.
-unit_tests(server holdfast_server PARTS "grpc=ConnectionsTest.*:ReflectionServiceTest.*:UnixPeersTest.*")
+unit_tests(server holdfast_server PARTS "grpc=ConnectionsTest.*:ReflectionServiceTest.*")
 unit_tests(client holdfast_client holdfast_cli)
 
 add_test(NAME layout COMMAND ${HOLDFAST_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/layout_test.py)

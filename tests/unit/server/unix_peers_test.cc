@@ -1,82 +1,63 @@
 // SPDX-License-Identifier: Apache-2.0
+//
+// The end-to-end tests of access show that gRPC reports these names.
 #include "server/net/unix_peers.h"
 
-#include <grpcpp/create_channel_posix.h>
-#include <grpcpp/generic/async_generic_service.h>
-#include <grpcpp/server_builder.h>
-#include <grpcpp/server_posix.h>
 #include <gtest/gtest.h>
 #include <sys/socket.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include <array>
-#include <future>
-
-#include "holdfast/v1/lock.grpc.pb.h"
-#include "server/net/known_socket.h"
+#include <string>
 
 namespace holdfast::server {
 namespace {
 
-// Finishes every call at once, except a session, which the test finishes.
-class KeepsASession final : public grpc::CallbackGenericService,
-                            public grpc::ServerGenericBidiReactor {
- public:
-  grpc::ServerGenericBidiReactor* CreateReactor(
-      grpc::GenericCallbackServerContext* context) override {
-    if (!context->method().ends_with("/Session"))
-      return CallbackGenericService::CreateReactor(context);
-    peer.set_value(context->peer());
-    return this;
+class UnixPeersTest : public ::testing::Test {
+ protected:
+  void SetUp() override { ASSERT_EQ(socketpair(AF_UNIX, SOCK_STREAM, 0, ends_.data()), 0); }
+  void TearDown() override {
+    for (const int end : ends_) close(end);
   }
-  void OnCancel() override { cancelled.set_value(); }
-  void OnDone() override {}
 
-  std::promise<std::string> peer;
-  std::promise<void> cancelled;
+  std::string PeerName() const {
+    sockaddr_un address = {};
+    socklen_t size = sizeof address;
+    EXPECT_EQ(getpeername(ends_[0], reinterpret_cast<sockaddr*>(&address), &size), 0);
+    return std::string("unix:") + address.sun_path;
+  }
+
+  // Returns the name that gRPC would give the connection.
+  std::string Accept() {
+    std::string name;
+    EXPECT_TRUE(peers_.Add(ends_[0], {}, [&] { name = PeerName(); }));
+    return name;
+  }
+
+  std::array<int, 2> ends_ = {-1, -1};
+  UnixPeers peers_;
 };
 
-std::array<int, 2> NewSocketPair() {
-  std::array<int, 2> ends = {-1, -1};
-  EXPECT_EQ(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends.data()), 0);
-  return ends;
+TEST_F(UnixPeersTest, TheNameLeadsToTheClientsProcess) {
+  const UnixPeers::Accepted accepted = peers_.Find(Accept()).value_or(UnixPeers::Accepted());
+  EXPECT_EQ(accepted.peer.pid, getpid());
+  EXPECT_EQ(accepted.peer.uid, geteuid());
+  EXPECT_EQ(PeerName(), "unix:");
 }
 
-// If a gRPC release closed the descriptor earlier, a call could get the next client's identity.
-TEST(UnixPeersTest, ACallKeepsItsDescriptorAfterItsClientHasGone) {
-  KeepsASession service;
-  grpc::ServerBuilder builder;
-  builder.RegisterCallbackGenericService(&service);
-  const std::unique_ptr<grpc::Server> server = builder.BuildAndStart();
-  UnixPeers peers;
-  const auto connect = [&](const std::array<int, 2>& ends) {
-    EXPECT_TRUE(
-        peers.Add(ends[0], {}, [&] { grpc::AddInsecureChannelFromFd(server.get(), ends[0]); }));
-    return v1::LockService::NewStub(grpc::CreateInsecureChannelFromFd("test", ends[1]));
-  };
-  const std::array<int, 2> ends = NewSocketPair();
-  const KnownSocket accepted(ends[0]);
-  const auto stub = connect(ends);
-  grpc::ClientContext context;
-  const auto stream = stub->Session(&context);
-  const std::string peer = service.peer.get_future().get();
-  const UnixPeers::Accepted before = peers.Find(peer).value_or(UnixPeers::Accepted());
-  EXPECT_EQ(before.peer.pid, getpid());
-  EXPECT_EQ(before.peer.uid, geteuid());
+TEST_F(UnixPeersTest, ALateCallDoesNotGetTheIdentityOfTheDescriptorsNextClient) {
+  const std::string first = Accept();
+  const std::string second = Accept();
+  EXPECT_FALSE(peers_.Find(first).has_value());
+  EXPECT_TRUE(peers_.Find(second).has_value());
+}
 
-  shutdown(ends[1], SHUT_RDWR);
-  service.cancelled.get_future().wait();
-  stream->Finish();
-  // Round trips of other clients give gRPC the time to close what it wants to.
-  for (int i = 0; i < 10; ++i) {
-    grpc::ClientContext other;
-    v1::InspectResponse response;
-    connect(NewSocketPair())->Inspect(&other, {}, &response);
-  }
-  EXPECT_TRUE(accepted.IfThere([](int /*copy*/) { return true; }));
-  EXPECT_EQ(peers.Find(peer).value_or(UnixPeers::Accepted()).serial, before.serial);
-  service.Finish(grpc::Status::CANCELLED);
-  server->Shutdown();
+TEST_F(UnixPeersTest, AConnectionThatGrpcDidNotNameIsAnonymous) {
+  const std::string first = Accept();
+  ASSERT_TRUE(first.ends_with("-1"));
+  EXPECT_TRUE(peers_.Add(ends_[0], {}, [] {}));
+  EXPECT_FALSE(peers_.Find(first.substr(0, first.size() - 1) + "2").has_value());
 }
 
 }  // namespace
