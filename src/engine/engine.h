@@ -76,7 +76,7 @@ class Engine {
   // Counters and recent events (telemetry/telemetry.h).
   const Telemetry& telemetry() const;
   std::optional<SessionPresence> FindSession(const SharedText& session_id) const;
-  // The keys whose first waiter has waited for `at_least` or longer, the longest wait first.
+  // Up to 64 keys whose first waiter has waited for `at_least` or longer, the longest wait first.
   std::vector<KeyWaiters> LongestWaits(absl::Duration at_least, BootTime now) const;
   // The grants of up to `count` holds of sessions, with their clients.
   std::vector<HistoryEvent> SomeHolds(size_t count) const;

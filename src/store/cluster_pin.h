@@ -31,7 +31,8 @@ class ClusterPin {
   // Judges a listed server that reports the cluster `id` with `members` voting members. A cluster
   // is pinned if it has more than half as many members as the URL lists servers, or if that many
   // listed servers name it. At the start half is enough, once a server has repeated its report and
-  // none has disagreed.
+  // none has disagreed. To replace a pinned cluster, the number must also exceed half of that
+  // cluster's members.
   Verdict Judge(const std::string& server, const std::string& id, size_t members);
   // The reason for kRefuse, with what an operator can do.
   std::string WhyRefused(const std::string& server) const;

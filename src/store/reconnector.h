@@ -19,7 +19,8 @@
 
 namespace holdfast {
 
-// How long a store may take to respond: a little over a fifth of the longest lease.
+// How long a store may take to respond: a fifth of the longest lease plus 1 s, but at least 3 s and
+// at most a minute.
 absl::Duration ResponseTimeout(absl::Duration max_lease);
 
 // From this round trip time on, a store spends more resources to save round trips.

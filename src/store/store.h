@@ -6,7 +6,7 @@
 // Mutual exclusion rests on these guarantees:
 //  * Atomic: a request changes its key in one step.
 //  * Guarded: only a matching HoldRef renews, releases or undoes a hold, and the check is part of
-//    that step. The exception is ForceOp, which needs only the hold id.
+//    that step. The exception is ForceOp, which needs only the key.
 //  * Leased: a hold has a deadline on the store's own clock. After that it does not exist, and the
 //    next request for its key removes it. A renewal moves no other hold's deadline.
 //  * Fenced: each new ownership of a key has a greater token than every earlier one, also after a
@@ -38,8 +38,8 @@
 //
 // While the store is down, a request fails with kUnreachable at once. A request in flight when the
 // connection breaks fails with kUnreachable and `maybe_applied`. It is never applied after a later
-// request for its key, because the store closes the old connection at the server before it uses a
-// new one.
+// request for its key, because the store closes or fences out the old connection at the server
+// before it uses a new one.
 //
 // Threading: all calls and callbacks happen on the thread that owns the store's event loop. A
 // callback may come from within Flush(), but never from within Submit(). The listener must outlive

@@ -301,7 +301,8 @@ struct SlowReader {
 };
 
 // Begins the shutdown. New sessions and acquires are refused, and holds that remain after `limit`
-// are lost (DRAINED). DrainDone follows. A second Drain can only shorten the limit.
+// are lost (DRAINED), unless their session can resume at another daemon. DrainDone follows. A
+// second Drain can only shorten the limit.
 struct Drain {
   BootTime received;
   absl::Duration limit;

@@ -28,7 +28,7 @@ inline SharedText NewDaemonId(IdSource& ids) { return ids.NewShortId().view().su
 struct EngineOptions {
   // How other daemons know this one until it restarts. Empty: the engine makes an id.
   SharedText daemon_id;
-  // Only used to create this namespace's counters at the start.
+  // Used only for the counters that exist from the start, and by a health probe that names no key.
   SharedText default_namespace = "default";
   absl::Duration default_lease = limits::kDefaultLease;
   absl::Duration max_lease = limits::kDefaultMaxLease;

@@ -20,7 +20,8 @@ absl::Status StatusOf(const HoldGone& gone);
 // LEASE_EXPIRED, with the reason of the loss in its message.
 absl::Status LostStatus(LossReason reason);
 
-// The message ends with `outcome`, which says what became of the command.
+// If the store is unreachable, refuses or is out of memory, the message ends with `outcome`, which
+// says what became of the command.
 absl::Status StatusOf(const StoreFailure& failure, absl::string_view outcome);
 // For an acquire: the outcome is that any grant will be undone.
 absl::Status StatusOf(const StoreFailure& failure);

@@ -37,7 +37,7 @@ struct HistoryEvent {
   SharedText hold_id = {};
   SharedText note =
       {};  // as stored (stored_note.h), or the operator's reason, or the store's error
-  SharedText session = {};      // kLost
+  SharedText session = {};      // kLost, kAbandoned
   SharedText actor = {};        // the client's name; kForceRelease: the principal
   ClientPtr client = nullptr;   // kLost, and events of other daemons
   SharedText fingerprint = {};  // in place of `owner`, in events of other daemons

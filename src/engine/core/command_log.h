@@ -5,8 +5,8 @@
 //
 //  * A response is kept for kCommandMemory, within the limits kRememberedCommands and
 //    kRememberedBytes. The response that granted a hold is pinned: it stays for as long as the hold
-//    lives.
-//  * After that a fingerprint (a hash of the command's key) stays, for the newest
+//    lives. That needs a hold of a session, and room (MayPin, Holds::Pin).
+//  * After that a fingerprint (a hash of the command's key) stays, for at most the newest
 //    kForgottenCommands. It is enough to refuse to run the command again.
 //  * A command without effect, such as an acquire of a busy key, leaves nothing. It may run again
 //    under the same id.

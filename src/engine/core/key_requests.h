@@ -5,8 +5,9 @@
 // are sent.
 //
 // An attempt is a request to acquire the key for a waiter. It is a try if the waiter is first in
-// the wait queue, and otherwise a probe, which succeeds only as a re-entry. An undo reverts a grant
-// that its caller never got, and a cleanup is a release that no client asked for.
+// the wait queue, and otherwise a probe, which succeeds only as a re-entry. A replay is an attempt
+// that only reads an earlier grant. An undo reverts a grant that its caller never got, and a
+// cleanup is a release that no client asked for.
 //
 // Between two calls, only the first request of a key may be in flight. If that is a release, the
 // attempt behind it may be in flight too. An attempt and its waiter point to each other.

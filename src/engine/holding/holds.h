@@ -62,7 +62,8 @@ class Holds {
   void CopyStoredDetails(Hold& hold, const HolderState& stored);
   // The store keeps the hold at least until `lease_end`.
   void Extend(Hold& hold, BootTime lease_end);
-  // Records a progress heartbeat. `promised` sets their interval, unless the hold has one.
+  // Records a progress heartbeat. With `promised` it sets their interval too, but does nothing at
+  // all if the hold has one already.
   void Feed(Hold& hold, absl::Duration promised = absl::ZeroDuration());
   // The hold's AcquireAll is complete. The hold ends by `max_hold_end`.
   void Complete(Hold& hold, BootTime max_hold_end);
@@ -80,9 +81,11 @@ class Holds {
   // ---- Ends. Each may delete the record.
 
   // Notifies the client of a loss. `gone` means that the store no longer has the hold. Otherwise it
-  // stays, without renewals, until the client acknowledges the loss or the lease ends.
+  // stays, without renewals, until the client acknowledges the loss or the lease ends. A hold of an
+  // incomplete AcquireAll ends at once, without a notification.
   void Lose(Hold& hold, LossReason reason, bool gone);
-  // The store did not find the hold. In a resumable session another daemon may have taken it over.
+  // The store did not find the hold. If its session outlives its stream and its owner still holds
+  // the key, the loss counts as a takeover by another daemon.
   void LoseMissing(Hold& hold, const HoldGone& gone);
   // The store has granted the key to `owner`. Loses the holds that cannot exist beside that grant,
   // except for those whose release is pending.

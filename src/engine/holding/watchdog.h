@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Renews each hold of a live session after a third of its lease. It reports the hold as lost if
-// renewals fail for too long, if the max hold is reached, or if a progress heartbeat is missed.
+// Renews each hold of a live session after at most a third of its lease. It reports the hold as
+// lost if renewals fail for too long, if the max hold is reached, or if a progress heartbeat is
+// missed.
 //
 // A lost hold is never renewed, nor is a hold of an ending session. While a hold lives, its timer
 // is armed for no later than the end of its validity.
@@ -22,9 +23,10 @@ class Watchdog {
   void Watch(Hold& hold, BootTime sent, const RenewalNote& note);
   // Arms the hold's timer after one of its deadlines has changed.
   void Arm(Hold& hold);
-  // Renews at once, because what this daemon knows about the hold may be stale.
+  // Makes a renewal due now, because what this daemon knows about the hold may be stale. The hold's
+  // timer sends it, after the response to any renewal in flight.
   void RenewNow(Hold& hold);
-  // The store is back: sends a renewal that waited for it.
+  // The store is back: makes a renewal that waited for it due now.
   void ResumeRenewal(Hold& hold);
 
   void OnTimer(LocalId hold);
@@ -33,10 +35,13 @@ class Watchdog {
   // Applies a successful renewal. False: the response shows a force-release, and the hold is lost.
   bool Extend(Hold& hold, BootTime sent, const Renewed& renewed);
   // Removes the extension that a renewal gave to a hold which was lost meanwhile. The callers get
-  // the loss after that.
+  // the loss after that. If the session outlives its stream, the extension stays and they get the
+  // loss at once, because another daemon may have taken the hold over and promised that lease.
   void CutLease(const Hold& hold, Callers callers);
   // Records in the store that a hold of a resumable session is lost, and retries until that is
-  // done, so that a resume at another daemon does not revive it.
+  // done, so that a resume at another daemon does not revive it. A missed progress heartbeat is not
+  // recorded if the store has lost data since the stream broke: the client may be sending them to
+  // another daemon.
   void Revoke(Hold& hold);
 
   size_t in_flight() const { return in_flight_; }

@@ -8,8 +8,10 @@
 //  * A hold whose key its identity may no longer acquire is lost (FORCED). As with a force-release,
 //    the key moves only after the holder has acknowledged that, or its lease has ended.
 //  * A waiter for such a key is refused, and a watch that may see nothing is ended.
-//  * A session whose credential was removed is closed. If it is resumable, only its stream is
-//    ended, so that a client with a rotated token resumes and keeps its locks.
+//  * A session whose credential was removed is closed. If it outlives its stream and its identity
+//    may still acquire, only its stream is ended, so that a client with a rotated token resumes and
+//    keeps its locks. It is closed all the same if its stalled client could keep them for longer
+//    than the longest lease.
 //  * A sessionless lock can no longer be renewed, and ends with its lease.
 #pragma once
 

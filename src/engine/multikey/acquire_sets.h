@@ -8,7 +8,8 @@
 // names:
 //
 //  * With nothing held, the set waits for one key: the lowest, or the one that was last busy.
-//  * If the next key sorts after all held ones, it waits until kMaxPartialHold has passed.
+//  * If the next key sorts after all held ones, it waits until kMaxPartialHold has passed, or a
+//    quarter of the lease if that is less.
 //  * Otherwise it tries that key once.
 //
 // If it does not get the next key, the set undoes its grants and waits for that key first. So sets

@@ -40,7 +40,8 @@ void RecordDropped(Hold& hold, const Environment& env);
 // The grant of a hold that is still open.
 HistoryEvent GrantEventOf(const Hold& hold);
 
-// Sessionless locks have no record, so each response of the store is an event.
+// A sessionless lock has no record, so its grant, its release and a failure to find it are each
+// recorded when the store responds.
 void RecordSessionless(HistoryEvent::Kind kind, const KeyName& name, const SharedText& owner,
                        const SharedText& hold_id, const Environment& env, int64_t token = 0,
                        const SharedText& note = {});

@@ -19,8 +19,9 @@ std::vector<HolderState> HoldersOf(const Key& key, const Environment& env);
 
 // The store has granted the key or found it busy (true), or has failed (false).
 void NoteTaken(Key& key, bool taken);
-// Whether a waiter may get the response that the key is busy. That needs a recent response from the
-// store, because an outage must not be reported as a busy key.
+// Whether a waiter may get the response that the key is busy. An outage must not be reported as a
+// busy key. So while the key has a pending request, it must have been seen held, and the request
+// must not have been in flight for a second.
 bool IsKnownTaken(const Key& key, BootTime now);
 
 }  // namespace holdfast::engine

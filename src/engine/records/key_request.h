@@ -2,8 +2,9 @@
 //
 // A pending request to the store that changes who holds a key or waits for it.
 //
-// A key's requests are sent one at a time, so that a request whose response was lost is repeated or
-// undone before anything else happens to the key. core/key_requests.h keeps the queue.
+// A key's requests are sent one at a time, except for the release and the attempt of a handoff, so
+// that a request whose response was lost is repeated or undone before anything else happens to the
+// key. core/key_requests.h keeps the queue.
 #pragma once
 
 #include <list>

@@ -2,7 +2,8 @@
 //
 // The first half of an acquire: validates the command, recognizes a retry, and checks the limits.
 // It then adds a waiter, the record of an unanswered acquire, to the key's wait queue, and queues
-// the waiter's first attempt, its request to the store. grants.h handles the store's response.
+// the waiter's first attempt, its request to the store, if it needs one. grants.h handles the
+// store's response.
 #pragma once
 
 #include <memory>

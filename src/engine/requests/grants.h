@@ -38,8 +38,8 @@ class Grants {
 
  private:
   void OnGranted(Key& key, const KeyRequest& request, const Granted& granted);
-  // Undoes a grant that the waiter cannot use, and tries again if there is time. Returns whether it
-  // did.
+  // Returns true if the waiter cannot use the grant. The grant is then undone, unless it only
+  // replays an earlier one, and the waiter tries again or is refused.
   bool RejectIfUnusable(Waiter& waiter, const KeyRequest& request, const Granted& granted);
   // Records the hold, and sends the grant to the waiter's callers.
   void Deliver(const Waiter& waiter, const KeyRequest& request, const Granted& granted);

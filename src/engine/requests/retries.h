@@ -40,7 +40,8 @@ class Retries {
     return OfAcquire(log_key, digest, caller, in_store, /*owner_known=*/false);
   }
 
-  // Logs the response to an acquire, and pins it while `hold` lives. Null: a sessionless lock.
+  // Logs the response to an acquire, and pins it while `hold` lives if there is room. `hold` is
+  // null for a sessionless lock.
   void Finish(const SharedText& log_key, LoggedAnswer answer, Hold* hold, size_t callers);
 
   // Identifies the caller in the command log. Only its client can use a session's stream, but any

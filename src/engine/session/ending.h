@@ -62,9 +62,10 @@ EndOutcome OutcomeOf(const Session& session, EndCause cause);
 // The status that ends the stream. OK if the cause is the end of that stream.
 absl::Status EndStatus(EndCause cause);
 
-// Whether the client relies on its leases instead of the ttl once its stream has broken. A direct
-// client does, in order to outlast a restart of the daemon. So the ttl ends its session only if
-// the stream is proved intact.
+// Whether the client relies on its leases instead of the ttl once its stream has broken. That takes
+// a session that survives breaks, and that has no ttl or a direct client. A direct client does so
+// in order to outlast a restart of the daemon, so the ttl ends its session only if the stream is
+// proved intact.
 bool ReliesOnLeases(const Session& session);
 
 // Until when such a client may rely on a hold whose lease and max hold end at these times.

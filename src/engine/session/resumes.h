@@ -3,8 +3,9 @@
 // Resumes a session on a new stream, at the same daemon or at another one.
 //
 // The client names its holds. Each is taken over: it is renewed in the store under a greater epoch,
-// the number by which the store refuses the requests of the previous daemon (src/base/epoch.h). The
-// event `opened` reports the results. That epoch is tentative, because the client may have made
+// the number by which the store refuses the requests of the previous daemon (src/base/epoch.h). A
+// valid hold that this daemon has served all along is kept without waiting for the store. The event
+// `opened` reports the results. The new epoch is tentative, because the client may have made
 // several attempts to resume. When the client confirms this one, the holds move to a still greater
 // epoch, which fences out the others. A hold that the store has lost is reclaimed from the client's
 // grant.

@@ -227,8 +227,8 @@ struct Session {
   bool RepeatsCommandsElsewhere() const { return !epochs.fixed() && channel() == 0; }
   // The store has lost data since the stream broke, and with it any sign of a takeover.
   bool BrokeBeforeDataLoss(const Environment& env) const;
-  // The client may have moved on without the store showing it: this daemon's resume was never
-  // confirmed, or the store has lost data since the stream broke.
+  // The client may have moved on without the store showing it: the stream has broken, and either
+  // this daemon's resume was never confirmed or the store has lost data since.
   bool MayHaveMovedUnseen(const Environment& env) const;
   // Whether Hold::client_count is exact. Before the confirmation, another attempt may have given
   // the client a grant.

@@ -46,7 +46,7 @@ class OldestFirst {
 // A task and its progress. RunStep in engine.cc names the function that runs each kind.
 struct DeferredTask {
   enum class Kind {
-    kEndSession,    // fails a session's waiters, releases its holds and deletes it
+    kEndSession,    // fails a session's waiters, releases or abandons its holds, deletes it
     kCloseSession,  // fails its waiters, reports its holds as lost and responds to the operator
     kResumed,       // cancels and releases what a resumed client does not know of
     kWakeKeys,      // lets the first waiter of each key try again
@@ -54,8 +54,8 @@ struct DeferredTask {
     kReclaim,       // renews or reclaims every hold after the store lost data
     kStoreDown,     // fails the acquires that do not wait
     kDrain,         // notifies the sessions of a drain and fails the waiters
-    kDrainHolds,    // reports every hold as lost at the drain limit
-    kReportHealth,  // notifies the sessions that the store is down or up
+    kDrainHolds,    // at the drain limit: hands sessions on, reports other holds as lost
+    kReportHealth,  // notifies the sessions that the store is down, silent or up
     kRevoke,        // ends what a new policy does not allow
   };
   // The kind of record that the task is visiting.

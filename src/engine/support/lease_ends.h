@@ -6,7 +6,8 @@
 // Holds with similar leases form a lease class, and a pong reports the earliest end in each class,
 // so that a short lease does not limit a long one. Holds are counted in buckets a small fraction of
 // their lease wide. A reported end is never later than the true one, and earlier by at most that
-// width.
+// width. The exception is a class whose leases are all final (see Entry): it reports their latest
+// end.
 #pragma once
 
 #include <cstdint>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The engine's timers. A record has at most one, and keeps the time at which it fires in a
-// `timer_at` field.
+// The engine's timers. A record has at most one of each kind, and keeps the time at which it fires
+// in a `timer_at` field.
 //
 // Arming a timer only ever moves it earlier. If a deadline moves later, the timer fires early and
 // its handler arms it again. Most deadlines move later many times, and this makes that free.

@@ -54,8 +54,8 @@ class Admission {
   // Checks the tenant's quota and the limit on sessionless locks.
   absl::Status QuotaToHold(const Waiter& waiter, bool count_tries) const;
   bool Reenters(const Waiter& waiter) const;
-  // Whether the owner holds the key through another session, as with a nested `holdfast run`. It is
-  // linear in the key's holds, so it is asked only before a refusal.
+  // Whether the owner holds the key without a session or through another one, as with a nested
+  // `holdfast run`. It is linear in the key's holds, so it is asked only before a refusal.
   bool ReentersAnotherSession(const Waiter& waiter) const;
 
   Context& ctx_;

@@ -32,8 +32,8 @@ class SharedQueue {
   void NoteGranted(Waiter& waiter, const AcquireAttempt& attempt, const Granted& granted);
 
   // Whether a release may hand the key to this daemon's first waiter. While another daemon is
-  // first, that is allowed only within kMaxOwnHandoffs and kMaxOwnTime. `sessionless` describes the
-  // released hold.
+  // first, that is allowed only for a barging waiter, and within kMaxOwnHandoffs and kMaxOwnTime.
+  // `sessionless` describes the released hold.
   bool MayHandOffLocally(const Key& key, bool sessionless) const;
 
   // The store keeps the key for `daemon` for `kept_for`. Does nothing if `daemon` is empty.

@@ -7,7 +7,7 @@
 //
 // A transaction that is in flight when its connection breaks may still be applied later. To prevent
 // that, each transaction checks a fence: a key of this daemon that every new connection overwrites
-// before it sends anything else.
+// before it reads or writes any record.
 //
 // Threading: the loop's thread. No callback comes from within Commit().
 #pragma once

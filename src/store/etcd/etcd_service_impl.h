@@ -5,7 +5,7 @@
 // serves the store's requests.
 //
 // Each connection begins by writing its fence, a key that every transaction checks, so that no
-// write from an earlier connection takes effect later (changes.h).
+// earlier connection can change a record later (changes.h).
 #pragma once
 
 #include <set>

@@ -4,8 +4,8 @@
 //   etcd://[user:password@]host[:port],host[:port],.../[prefix]
 //   etcds://...       the same over TLS; ?cacert=FILE&cert=FILE&key=FILE
 // Each host is a member. All keys begin with the prefix and a slash; the default is holdfast/.
-// `?user_file=FILE&password_file=FILE` replace the user and password, and are read for each login.
-// Reserved characters in the user, password, prefix and file names are percent-encoded.
+// `?user_file=FILE&password_file=FILE` replace the user and password, and are read for each
+// connection. Reserved characters in the user, password, prefix and file names are percent-encoded.
 #pragma once
 
 #include <string>

@@ -25,10 +25,12 @@ class Leases {
   // Both outlive it.
   Leases(Calls* calls, const Clock* clock) : calls_(calls), clock_(clock) {}
 
-  // Returns a lease that outlasts a write sent now by at least `keep`, and by not much more than
-  // twice that. 0: there is none yet.
+  // Returns a lease that outlasts a write sent now by `keep` rounded up to a power of two in
+  // seconds, and by at least 16 s. It may last a quarter and a few seconds longer. 0: there is no
+  // usable one. If the lease is due for replacement, this also requests the next one.
   int64_t Cached(absl::Duration keep);
-  // The same, but requests a lease if necessary. The callback may come from within the call.
+  // The same, but if there is no usable lease, it requests one and waits for it. The callback may
+  // come from within the call.
   void Find(absl::Duration keep, OnLease on_lease);
 
   // An upper bound of the age of the lease that was just returned for `keep`.

@@ -6,11 +6,13 @@
 //   state.json  the format, the boot id, the longest lease, an unfinished grace period
 //   tokens      the end of the reserved range of fencing tokens
 //   holds.lmdb  the held keys (hold_database.h)
+//   history/    the keys' history and the daemon's last heartbeat (memory_directory.h)
 //
 // Deadlines are on the boot clock, so holds are restored only in the boot that wrote them. After a
-// reboot, or if a file is unreadable, they are discarded and a grace period begins. state.json is
-// written durably before the holds file is recreated, so if a start is killed halfway, the next one
-// still has that grace period.
+// reboot, or if state.json or holds.lmdb is unreadable, they are discarded and a grace period
+// begins. If only `tokens` is unreadable, they are kept, but a grace period begins too. state.json
+// is written durably before the holds file is recreated, so if a start is killed halfway, the next
+// one still has that grace period.
 //
 // A missing or empty directory is either new or was discarded. Only the operator knows which, and
 // says so with FolderOptions::empty_means_lost.

@@ -2,8 +2,9 @@
 //
 // Carries out an acquire on the servers of a Redlock. In the first round each server votes, by
 // granting or refusing the key. Each server picks its own token, so in a second round a quorum
-// stores the agreed token and count. If no quorum grants the key, all partial grants are undone.
-// Each request gets exactly one response. README.md says why this is safe.
+// stores the agreed token and count, unless a quorum has them already. If no quorum grants the key,
+// all partial grants are undone. Each request gets exactly one response. README.md says why this is
+// safe.
 #pragma once
 
 #include <deque>

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Carries out the requests of a Redlock that need only one round, which are all but acquires. Each
-// goes to all servers, and the responses of a quorum decide its result. If a server fails a release
-// or force-release that a quorum has carried out, it is retried there. A renewal also restores the
-// hold on servers that lack it (read_repair.h).
+// Carries out the requests of a Redlock that need only one round: releases, renewals,
+// force-releases, inspections, subscriptions and PassOnOps. Each goes to all servers, and the
+// responses of a quorum decide its result. If a server fails a release or force-release that a
+// quorum has carried out, it is retried there. A renewal also restores the hold on servers that
+// lack it (read_repair.h).
 #pragma once
 
 #include <memory>

@@ -36,8 +36,8 @@ class Coordinator {
   // time; then the round is closed.
   virtual void WaitForRest(uint64_t id, const Votes& votes) = 0;
 
-  // Between OnAcquireBegun() and OnAcquireDecided(), other requests for the key wait. Proceed()
-  // starts those that may go on.
+  // Between OnAcquireBegun() and OnAcquireDecided(), other requests for the key wait, except for
+  // renewals of other owners. Proceed() starts those that may go on.
   virtual void OnAcquireBegun(const HoldRef& hold) = 0;
   virtual void OnAcquireDecided(const KeyName& name) = 0;
   virtual void Proceed() = 0;

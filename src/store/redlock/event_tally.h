@@ -5,9 +5,10 @@
 //
 // Each server reports what happens to its own copy of a hold. A server that is out of memory, has
 // lost its data or lags omits events, and reports losses that did not happen. So an event counts
-// once a quorum has reported it. If fewer have after a short time, the key is inspected on all
-// servers. If that does not settle it either, watchers get a gap: a notice that events may be
-// missing. Later events of the key wait meanwhile, so they keep their order.
+// once a quorum has reported it (the start of a wait needs only one report). If fewer have after a
+// short time, the key is inspected on all servers. If that does not settle it either, watchers get
+// a gap: a notice that events may be missing. Later events of the key wait meanwhile, so they keep
+// their order.
 #pragma once
 
 #include <array>

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The Redlock store; redlock_store.h has its contract. It owns the parts, routes each request to
-// one of them, and reports the store as up while a quorum is.
+// one of them, and reports the store as up while a quorum is, this daemon has joined
+// (membership.h), and no server is listed twice.
 //
 // A key's requests start in the order of submission. None starts while an acquire of that key is
 // undecided, which can take two rounds of requests to the servers (acquires.h). Only a renewal

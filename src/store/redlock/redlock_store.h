@@ -11,7 +11,7 @@
 //    was sent. The holder's own margin (SafetyMargin) covers clock drift.
 //  * If a server lacks a hold, because it was unreachable or has lost its data, the next renewal
 //    restores it there.
-//  * Nothing is granted while another daemon's quorum can be disjoint from ours (membership.h).
+//  * No new lock is granted while another daemon's quorum can be disjoint from ours (membership.h).
 //  * PERMIT is refused, because the servers count separately and could together exceed the limit.
 //  * Each daemon orders its own waiters. Daemons that wait for long take turns (turns.h).
 //

@@ -2,8 +2,8 @@
 //
 // Runs each watch on all servers of a Redlock, and passes the merged events (event_tally.h) to the
 // engine. Every change to a lock happens on a quorum, so the events are complete unless a quorum of
-// servers may have missed some at the same time. Only then do watchers get a gap, a notice that
-// events may be missing.
+// servers may have missed some at the same time. Watchers then get a gap, a notice that events may
+// be missing. They also get one if the tally cannot settle an event.
 #pragma once
 
 #include <cstdint>

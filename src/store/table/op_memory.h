@@ -4,10 +4,11 @@
 // an acquire whose response was lost can be undone.
 //
 // An attempt is one daemon's run of a command, and is identified by the hold id that it proposed. A
-// session's commands all go through its own daemon, so any attempt may undo them. A sessionless
-// command may be retried at another daemon, with another hold id. Its op belongs to the attempt
-// that ran it. Once a second attempt has received the result, the op is shared and cannot be
-// undone.
+// session's commands all go through its own daemon, so any attempt may undo them. The exception is
+// the last count of a resumable session's hold, which an undo ends only if it names the hold's id
+// (lock_table.cc). A sessionless command may be retried at another daemon, with another hold id.
+// Its op belongs to the attempt that ran it. Once a second attempt has received the result, the op
+// is shared and cannot be undone.
 #pragma once
 
 #include <string>

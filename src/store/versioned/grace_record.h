@@ -23,7 +23,8 @@ namespace holdfast::versioned {
 
 class GraceRecord {
  public:
-  // Called when a grace period begins, which means that holds must be reclaimed, and when it ends.
+  // Called when a grace period begins, which means that holds must be reclaimed, when its end
+  // moves, and when it ends.
   using OnChange = std::function<void()>;
 
   // The pointers outlive it. `wall_clock` may be null.

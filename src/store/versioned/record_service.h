@@ -9,7 +9,7 @@
 //    at all. No two states of a record have the same version, even if it was removed in between.
 //  * Linearizable: a response was true at some moment between the request and the response.
 //  * Durable: after kDone, the record survives any server failure until `keep` has passed.
-//  * Fenced: after OnServiceUp, no request from an earlier connection takes effect.
+//  * Fenced: after OnServiceUp, no Change from an earlier connection takes effect.
 //  * Ordered events: the watch events ("news") of a Change are published atomically with it. They
 //    arrive in the order of each record's writes, and before those of any request that is made
 //    after the response. If some are lost, OnNewsMissed is called instead.
@@ -55,7 +55,7 @@ struct Snapshot {
   // A revision at which the record had this state. It orders snapshots that arrive out of order. 0:
   // unknown.
   int64_t as_of = 0;
-  // A lower bound of the time between the write and the request. With it, a daemon that sees a
+  // A lower bound of the time between the write and the response. With it, a daemon that sees a
   // record for the first time need not wait for its full leases. 0 is always safe.
   absl::Duration age = {};
   // The age by the service's wall clock, which may have jumped. 0: unknown.

@@ -30,7 +30,8 @@ inline int64_t NextSequenceNumber(const struct Stat& parent) {
 
 // Bounds the ephemeral nodes that carry one session's watch events. ZooKeeper deletes a session's
 // nodes in one transaction, and cannot read its own log back if their paths exceed jute.maxbuffer.
-// Events beyond the bound are dropped, and watchers are notified of the gap.
+// Beyond the bound, the oldest nodes are deleted early. If too many are still being written, new
+// events are dropped, and watchers are notified of the gap.
 //
 // It also recreates the parent node before its 32-bit sequence counter runs out.
 class EventPublisher {

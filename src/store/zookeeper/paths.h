@@ -3,7 +3,8 @@
 // The layout of Holdfast's nodes below the root path in the store's URL:
 //   records/NAMESPACE/XX/KEY      a record; the shard XX is a hash of the key, so that no node has
 //                                 too many children for one response
-//   records/NAMESPACE/XX/KEY/ID   the record's marker (record_text.h)
+//   records/NAMESPACE/XX/KEY/ID   the record's marker: a child with a random name, which tells this
+//                                 record from one that was deleted and recreated (record_text.h)
 // README.md lists the other nodes.
 //
 // Names are percent-encoded, because ZooKeeper forbids control characters, slashes, "." and "..".

@@ -5,8 +5,8 @@
 // the store's requests.
 //
 // A transaction that is in flight when its session breaks may still be applied later. To prevent
-// that, each transaction checks a fence: a node of its session, which the next session deletes
-// before it sends anything else.
+// that, each transaction that changes a record checks a fence: a node of its session, which the
+// next session deletes before it sends anything else.
 #pragma once
 
 #include <deque>

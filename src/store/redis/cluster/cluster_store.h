@@ -84,8 +84,8 @@ class ClusterStore final : public Store {
   void NoteDown(const std::string& why);
   void Dispatch(StoreRequest&& request);
   void Route(StoreRequest&& request);
-  // No node has the request's slot. Keeps the request for the next slot map, and fails it after a
-  // timeout.
+  // The request's slot has moved, or no node has it. Asks for a new slot map, and routes the
+  // request again in the next Flush(). It fails once the slot has been sought for 2 s.
   void Seek(StoreRequest request);
   void List(StoreRequest request);
   void OnListed(uint64_t id, ListPage* page);

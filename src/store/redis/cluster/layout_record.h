@@ -2,7 +2,8 @@
 //
 // Stores the cluster's Layout (layout.h) in Redis, so that a daemon that starts later learns of
 // earlier slot moves and data losses. Copies are kept in a few fixed slots, so that one survives
-// the loss of a shard. They expire with the last lease that their writer can have granted.
+// the loss of a shard. They expire after the longest lease plus 20 s, and so outlast every lease
+// that their writer can have granted.
 //
 // Everything happens on the loop's thread.
 #pragma once
@@ -26,7 +27,7 @@ class LayoutRecord {
 
   // Calls `on_layout` for each copy that can be read, and then `done`, maybe from within this call.
   void Read(const std::function<void(const Layout&)>& on_layout, std::function<void()> done);
-  // Does nothing if the same layout was written a short while ago.
+  // Does nothing within 1 s of the last write, or within 10 s if the layout is the same.
   void Write(Layout layout, absl::Duration max_lease);
 
  private:

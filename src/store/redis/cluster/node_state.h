@@ -45,7 +45,8 @@ class NodeHistory {
   BootTime intact_since() const { return intact_since_; }
   bool hides_an_id() const { return hides_an_id_; }
   bool was_promoted() const { return promoted_; }
-  // Whether it has changed its incarnation or lost data since this daemon first saw it.
+  // Whether it has changed its incarnation or lost data since this daemon first saw it. If it hides
+  // an id, every reconnect counts as a change.
   bool has_changed() const { return versions_ > 1; }
   // Whether the record was read on this server, and shows only daemons with shard registries.
   bool all_daemons_register() const { return !losses_.empty() && !unregistered_; }
@@ -79,8 +80,8 @@ struct NodeState {
   NodeState(NodePlace at, std::string described)
       : place(std::move(at)), description(std::move(described)) {}
 
-  // Whether the node got its first slots after this daemon had started, and has not changed since.
-  // Such a node cannot have lost any of its slots' data.
+  // Whether the node got its first slots after this daemon had started, was never promoted, and has
+  // not changed since. Such a node cannot have lost any of its slots' data.
   bool is_fresh() const { return joined && !history.was_promoted() && !history.has_changed(); }
   bool is_out_of_service() const { return was_tried && !up; }
 
@@ -88,7 +89,7 @@ struct NodeState {
   const std::string description;  // for the log
   bool up = false;
   bool was_tried = false;  // the first attempt to connect is over
-  bool joined = false;     // it was not in the first slot map
+  bool joined = false;     // its id first appeared while the store was up
   bool dropped = false;    // from the topology; it is about to be deleted
   NodeHistory history;
   SlotActivity activity;

@@ -3,9 +3,9 @@
 // Keeps the script calls to one server of a cluster in order, hash slot by hash slot, even if some
 // have to be repeated or redirected. One slot's delay does not hold up the others.
 //
-// A call needs its slot's marker, the stored value by which a script detects lost data. Opening the
-// slot reads it (scripts/failover/open_slot.lua). A call is sent at once if the marker is known and
-// no earlier call waits. Otherwise the slot's calls wait:
+// Any call but an inspection needs its slot's marker, the stored value by which a script detects
+// lost data. Opening the slot reads it (scripts/failover/open_slot.lua). A call is sent at once if
+// the marker is known and no earlier call waits. Otherwise the slot's calls wait:
 //  * until the slot has been opened;
 //  * until its migration is over, or the cluster is up again;
 //  * if it has moved, until those in flight have their responses. They then go to the slot's new

@@ -6,8 +6,9 @@
 //  * The server is still the same primary. It keeps its connections when it is made a replica, and
 //    then a primary again with other data.
 //
-// So a WAIT and an INFO follow the writes of each loop iteration. A server responds in order, so
-// their responses cover all earlier writes.
+// So the writes of a loop iteration are followed by a WAIT if replicas are required, and by an INFO
+// if the server has replicas. A server responds in order, so their responses cover all earlier
+// writes.
 //
 // WAIT blocks the connection, so it is short. If it times out, grants fail. Renewals go on waiting
 // until INFO shows that the replicas have reached their offset.

@@ -36,7 +36,8 @@ class Sentinels final : private ReplyHandler {
   void Find(Connection::Found found);
 
   // The configuration epoch that came with the last address. Each failover raises it, also one that
-  // returns to an earlier primary. Unset if the sentinel does not allow SENTINEL MASTER.
+  // returns to an earlier primary. Unset if the sentinel does not allow SENTINEL MASTER, and from a
+  // +switch-master event until the next response.
   std::optional<int64_t> epoch() const { return epoch_; }
 
   // While the primary stays unusable the sentinels are asked in turn, because one may be stale.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// TLS for connections to Redis. The server's certificate must be valid and name the URL's host.
+// TLS for connections to Redis. The server's certificate must be valid and name the URL's host. For
+// a cluster's node at an IP address, it may name the node's announced hostname instead.
 #pragma once
 
 #include <memory>

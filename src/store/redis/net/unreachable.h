@@ -2,7 +2,7 @@
 //
 // Messages that say why a Redis server cannot be used, and what to do about it. Every client of the
 // daemon can see them. So a server's error is quoted only if it cannot echo the login, and no
-// message has a password or the path of one of the URL's files.
+// message has a password. The only file that they name is the `password_file` of a rejected login.
 //
 // Pure functions.
 #pragma once

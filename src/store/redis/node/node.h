@@ -52,7 +52,8 @@ class Node final : private Connection::Owner, private Pipeline::Host {
 
     // A script reports what remains of a grace period.
     virtual void NoteGrace(absl::Duration remaining, const std::string& why) = 0;
-    // The server has carried out a request that was sent at `sent`.
+    // The result of an acquire, release, PassOnOp or renewal that was sent at `sent`. It may be a
+    // failure.
     virtual void NoteChange(const StoreRequest& request, BootTime sent, const Result& result) = 0;
     virtual void OnReclaimed(const ReclaimedOp& /*op*/) {}
     // The result of a write that the store itself has repeated after a data loss (kFirstRepeatId).

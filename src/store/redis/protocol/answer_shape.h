@@ -13,7 +13,7 @@ namespace holdfast::redis {
 
 // Whether `row` is an array with a cell for each letter of `cells`, and each is
 //   n  a whole number from 0 to 2^32 - 1
-//   t  milliseconds up to what absl::Duration holds exactly; -1: endless or unknown
+//   t  milliseconds, up to limits::kMaxToken; -1: endless or unknown
 //   k  a token, or 0 for none
 //   b  0 or 1
 //   m  a mode

@@ -60,7 +60,7 @@ enum State : int64_t {
 // The cells of each kind of row, counted from 0 (in Lua from 1), and their types (answer_shape.h).
 // A row with other cells is rejected.
 
-inline constexpr size_t kCodeCell = 0;               // of every row
+inline constexpr size_t kCodeCell = 0;               // of every row but holder_row
 inline constexpr absl::string_view kCodeOnly = "n";  // a row of nothing but its code
 
 namespace done_row {  // of a call as a whole; a cell for each request follows

@@ -178,8 +178,8 @@ enum class ErrorKind {
   kOther,
 };
 ErrorKind KindOfError(absl::string_view message);
-// Whether a call with this error did nothing, because the server checks for it before it runs a
-// script.
+// Whether a call with this error did nothing, because the server has refused the whole call or the
+// script's first write.
 bool SaysSoBeforeAll(absl::string_view message);
 // A temporary failure with the server's message: kRefused, kOutOfMemory, or kUnreachable if a new
 // connection may succeed.

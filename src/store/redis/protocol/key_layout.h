@@ -30,9 +30,9 @@
 // Redis's channels are shared by all databases. So in a database other than 0, they have '#' and
 // its number after the prefix (#1#free:..., #1#watch).
 // An empty prefix serves the namespace "default" only: the lock is just <key> (which then may not
-// begin with '#'), the state is #holdfast:state, and so are #holdfast:alive, #holdfast:daemons and
-// #holdfast:replicas; the others are
-// #ends:default:<key>, #line:default:<key>, #free:default:<key>, #forced and #watch.
+// begin with '#'), and the shared keys are #holdfast:state, #holdfast:alive, #holdfast:daemons,
+// #holdfast:replicas and #holdfast:fleet:<table>. The others are #ends:default:<key>,
+// #line:default:<key>, #free:default:<key>, #forced and #watch.
 //
 // In a cluster, each hash slot in use has its own copy of the other keys, with the slot's tag
 // (hash_slot.h) in their names: #state{abc}, #alive{abc}, #line:{abc}<namespace>:<key>. So they
@@ -124,10 +124,12 @@ inline constexpr absl::string_view kIds = "#i";
 // exclusive locks then finds no lock there, instead of a writer.
 inline constexpr absl::string_view kRecordOfSeveral = "m";
 
-// An op id that was undone is empty. Other daemons can run a sessionless command too, so its op may
-// be followed by byte 30, a hold id and byte 31. The hold id names the attempt that acquired it, if
-// that is not the hold's own, and is empty if other attempts got the grant as well. A daemon that
-// does not know this form sees an op that no request names.
+// An op id that was undone is empty. Several daemons can attempt the same sessionless command, each
+// under a hold id of its own. So its op may have a suffix: byte 30, a hold id and byte 31. The
+// suffix names the attempt that was granted, so that this attempt can undo the op and the others
+// cannot. It is omitted if that attempt's id is the hold's id. Its hold id is empty if several
+// attempts got the grant: then none may undo the op. A daemon that does not know this form sees an
+// op that no request names.
 }  // namespace field
 
 // A lease that begins with this digit belongs to a key's only hold. The hold ends when the key

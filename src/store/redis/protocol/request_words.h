@@ -14,7 +14,9 @@
 
 namespace holdfast::redis {
 
-// KEYS, counted from 1. All scripts but inspect.lua have the key #state (key_layout.h) first.
+// KEYS, counted from 1. Most scripts have the key #state (key_layout.h) first. meet.lua has #node
+// in its place, and a shard's scripts have #shard. inspect.lua, renew_migrating.lua and
+// directory.lua have no such key, nor has publish.lua in a cluster.
 namespace call_key {
 enum Position : size_t { kState = 1, kFirstLock };
 }
@@ -23,8 +25,9 @@ namespace registry_key {
 enum Position : size_t { kDaemons = call_key::kState + 1, kReplicas, kEnd };
 }
 
-// ARGV, counted from 1. All scripts but inspect.lua have the marker first, as the connection last
-// saw it: the server's incarnation, '/', and the start time of the last grace period.
+// ARGV, counted from 1. A script whose positions begin at kNext has the marker first, as the
+// connection last saw it: the server's incarnation, '/', and the start time of the last grace
+// period. open.lua, open_slot.lua and meet.lua get only the incarnation there.
 namespace call_arg {
 enum Position : size_t { kMarker = 1, kNext };
 }

@@ -21,8 +21,8 @@ class CallEncoder {
   CallEncoder(const ScriptSet& scripts, const ServerClock& server_clock, const std::string& daemon)
       : scripts_(scripts), server_clock_(server_clock), daemon_(daemon) {}
 
-  // Encodes any call but Script::kRegistry. `marker` is the value by which the script detects lost
-  // data. `head` is EVALSHA or EVAL, and `script` the digest or the text.
+  // Encodes any call but Script::kRegistry and Script::kPublish. `marker` is the value by which the
+  // script detects lost data. `head` is EVALSHA or EVAL, and `script` the digest or the text.
   void Encode(const Command& command, const std::string& marker, const KeyLayout& layout,
               absl::string_view head, absl::string_view script, RespWriter* out);
 

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Carries out inspections and listings: it reads one key with all its holders, or one page of keys.
-// A script blocks the server, so a large result is read in several bounded calls.
+// Carries out inspections and listings: it reads one key with up to limits::kMaxHoldersInReport
+// holders, or one page of keys. A script blocks the server, so a large result is read in several
+// bounded calls.
 #pragma once
 
 #include <memory>

@@ -30,7 +30,8 @@ class QueueHeartbeat {
   }
   const std::string& daemon() const { return daemon_; }
 
-  // A waiter has entered a queue in this hash slot, or kNoSlot outside a cluster.
+  // A waiter has entered a queue in this hash slot, or kNoSlot outside a cluster. The slot's
+  // heartbeats stop 15 s after the last such call.
   void NoteWaiter(int slot);
   void Forget(int slot) { needed_until_.erase(slot); }
   // Sends one heartbeat without waiting for the timer.

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Passes one server's results and events to the store's listener. Grants and renewals wait here
-// until the server has confirmed that it is still the primary and that enough replicas have them
-// (failover/acknowledgements.h).
+// Passes one server's results and events to the store's listener. If the server has replicas, or
+// some are required, grants and renewals wait here until it has confirmed that it is still the
+// primary and that enough replicas have them (failover/acknowledgements.h).
 #pragma once
 
 #include <cstdint>

@@ -2,7 +2,8 @@
 //
 // Holds requests back in the daemon while the server has enough work, and decides which go next.
 // Each session has its own queue, called a lane. Lanes are served round-robin, so a session with
-// very many requests delays only itself. The requests for one key keep their order.
+// very many requests delays only itself. The requests for one key keep their order: a request goes
+// behind any that waits for the same key, even in another lane.
 //
 // Within a lane, releases and renewals are urgent and go first, but the other requests get every
 // second round. That is because all sessionless requests share one lane, although their clients are
@@ -28,8 +29,8 @@ class Backlog {
   // `request` must have a key.
   void Add(StoreRequest&& request);
 
-  // Removes and returns the next few requests, all of one session. An acquire stays with the
-  // release of its key in front of it, so that the handoff is atomic.
+  // Removes and returns the next few requests, all of one lane. An acquire stays with the release
+  // of its key in front of it, so that the handoff is atomic.
   std::vector<StoreRequest> Next();
 
  private:

@@ -26,7 +26,7 @@ namespace holdfast::redis {
 
 class Pipeline;
 
-// One script call: acquires and releases, or renewals, or an inspection of some keys.
+// One script call, such as a batch of acquires and releases, or an inspection of some keys.
 class Command final : public ReplyHandler {
  public:
   explicit Command(Script script) : script(script) {}

@@ -4,8 +4,9 @@
 // have been missed.
 //
 // Scripts publish events only while the server's state says that a daemon watches. So the feed
-// announces its watches there, and repeats that every limits::kWatchRefresh. Redis expires keys
-// without an event, so the feed also checks each known hold at its deadline (hold_ledger.h).
+// announces its watches there, and repeats that every limits::kWatchRefresh. (In a cluster the
+// scripts count subscribers instead, and no announcement is sent.) Redis expires keys without an
+// event, so the feed also checks each known hold at its deadline (hold_ledger.h).
 #pragma once
 
 #include <cstdint>
