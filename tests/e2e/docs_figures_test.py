@@ -141,10 +141,11 @@ def test_the_table_of_failures():
         "The process dies, and its daemon is remote": cells(lambda client: client.ttl),
         "The process freezes briefly": cells(Client.freeze),
         "The process stays frozen, or cannot reach its remote daemon": cells(lambda client: client.ttl),
-        "The local daemon dies, or any daemon is restarted in order": cells(Client.local_outage),
+        "The local daemon dies, or any daemon has a planned restart": cells(Client.local_outage),
         "The remote daemon dies, any daemon freezes, or the network breaks": cells(Client.remote_outage),
         "No daemon responds in time, or the whole host dies": cells(lambda client: client.lease),
         "Redis dies": cells(Client.redis_outage),
+        "Redis stays down": cells(lambda client: client.lease),
         "Redis has restarted": [seconds(MAX_LEASE)] * 2,
     }
 
