@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Exploit mitigations for what is shipped. scripts/check-hardening verifies them.
-if(NOT CMAKE_BUILD_TYPE STREQUAL Release)
+if(NOT CMAKE_BUILD_TYPE STREQUAL Release OR APPLE)
   return()
 endif()
 

@@ -101,7 +101,8 @@ function(holdfast_test_properties name)
   if(NOT ARG_TIMEOUT)
     set(ARG_TIMEOUT 900) # only a hang reaches it
   endif()
-  if(HOLDFAST_SANITIZE OR HOLDFAST_SANITIZE_THREADS) # instrumented programs are several times slower
+  # Instrumented, emulated and unoptimised programs are several times slower.
+  if(HOLDFAST_SANITIZE OR HOLDFAST_SANITIZE_THREADS OR CMAKE_CROSSCOMPILING OR CMAKE_BUILD_TYPE STREQUAL Debug)
     math(EXPR ARG_TIMEOUT "${ARG_TIMEOUT} * 4")
   endif()
   set_tests_properties(${name} PROPERTIES
