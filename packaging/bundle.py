@@ -37,6 +37,10 @@ class Build:
     machine: str
     glibc: tuple[int, ...]  # the oldest one that the programs must run on
 
+    @property
+    def commit(self) -> str:
+        return str(re.findall(r'::Commit\(\) { return "(.*?)"', (self.folder / "generated/version.cc").read_text())[0])
+
     def find(self, name: str, *folders: str) -> Path:
         found = (path for folder in folders if (path := self.root / folder / name).exists())
         return next(found, None) or sys.exit(f"{self.root} has no {name}")
@@ -77,7 +81,12 @@ def copy_stripped(source: Path, target: Path, build: Build) -> None:
 
 
 def make_relocatable(file: Path, rpath: str, build: Build) -> None:
-    file.write_bytes(replace_prefix(file.read_bytes(), bytes(build.root)))
+    content = file.read_bytes()
+    for prefix in (build.root.resolve(), build.root):  # conda writes the first, and the linker the second
+        content = replace_prefix(content, bytes(prefix))
+    if b"/conda/toolchain" in content:
+        sys.exit(f"{file.name} names a toolchain in another folder. Delete {build.root} and {build.folder}, and try again.")
+    file.write_bytes(content)
     subprocess.check_call(["patchelf", "--force-rpath", "--set-rpath", rpath, file])
     for major, minor in re.findall(r"Name: GLIBC_(\d+)\.(\d+)", output_of(f"{build.binutils}readelf", "--version-info", file)):
         if (int(major), int(minor)) > build.glibc:
@@ -93,7 +102,7 @@ def write_notices(build: Build, programs: Sequence[str], name: str, target: Path
     packages = sorted({*shared, *static})
     copy_licences(packages, target / "third-party")
     components = [sbom.component(package, "shared" if package in shared else "static") for package in packages]
-    sbom.write(target / sbom.NAME, name, VERSION, components)
+    sbom.write(target / sbom.NAME, sbom.subject(name, VERSION, build.commit), components)
 
 
 def bundle(build: Build, programs: Sequence[str], name: str, tree: Path) -> None:

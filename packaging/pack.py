@@ -99,19 +99,20 @@ def write_server_packages(build: Build, tree: Path, work: Path, out: Path) -> No
         shutil.copyfile(work / name / "usr/share/doc" / name / sbom.NAME, sbom_of(artifact))
 
 
-def write_client_packages(out: Path) -> None:
+def write_client_packages(build: Build, out: Path) -> None:
+    subject = sbom.subject("holdfast-client", VERSION, build.commit) | {"type": "library"}
     python, node = ROOT / "client/python", ROOT / "client/node"
     subprocess.check_call([sys.executable, "-B", "-m", "hatchling", "build", "--target", "wheel", "--directory", out],
                           cwd=python, stdout=subprocess.DEVNULL)
     requirements = (re.split(r"(?![\w.-])", text, maxsplit=1)
                     for text in tomllib.loads((python / "pyproject.toml").read_text())["project"]["dependencies"])
-    sbom.write(sbom_of(out / f"holdfast_client-{VERSION}-py3-none-any.whl"), "holdfast-client", VERSION,
+    sbom.write(sbom_of(out / f"holdfast_client-{VERSION}-py3-none-any.whl"), subject,
                [sbom.requirement("pypi", name, versions.strip()) for name, versions in requirements])
 
     subprocess.check_call(["npm", "ci", "--ignore-scripts", "--no-fund", "--no-audit", "--loglevel=error"], cwd=node)
     subprocess.check_call(["npm", "pack", "--pack-destination", out, "--loglevel=error"], cwd=node, stdout=subprocess.DEVNULL)
     dependencies = json.loads((node / "package.json").read_text()).get("dependencies", {})
-    sbom.write(sbom_of(out / f"holdfast-client-{VERSION}.tgz"), "holdfast-client", VERSION,
+    sbom.write(sbom_of(out / f"holdfast-client-{VERSION}.tgz"), subject,
                [sbom.requirement("npm", name, versions) for name, versions in dependencies.items()])
 
 
@@ -123,6 +124,16 @@ def write_static_archive(build: Build, tree: Path, out: Path) -> None:
 
 def artifacts_in(out: Path) -> list[Path]:
     return sorted(path for path in out.iterdir() if ARTIFACT.fullmatch(path.name))
+
+
+def remove_other_builds(build: Build, out: Path) -> None:
+    """So that the checksums cover one commit."""
+    for path in artifacts_in(out):
+        described = sbom_of(path)
+        if path.suffix != ".json" and not (VERSION in path.name and described.exists() and sbom.commit_of(described) == build.commit):
+            print(f"removing {path.name}, which is from another commit")
+            path.unlink()
+            described.unlink(missing_ok=True)
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -151,16 +162,14 @@ def main() -> None:
     if arguments.what == "tree":
         write_tree(build, out / "tree")
         return
-    for path in artifacts_in(out):
-        if VERSION not in path.name:
-            path.unlink()
+    remove_other_builds(build, out)
     with tempfile.TemporaryDirectory(dir=out) as work:
         if arguments.what == "static":
             write_static_archive(build, Path(work), out)
         else:
             write_tree(build, out / "tree")
             write_server_packages(build, out / "tree", Path(work), out)
-            write_client_packages(out)
+            write_client_packages(build, out)
     (out / "SHA256SUMS").write_text(
         "".join(f"{hashlib.sha256(path.read_bytes()).hexdigest()}  {path.name}\n" for path in artifacts_in(out)))
     for path in artifacts_in(out):

@@ -14,6 +14,7 @@ from urllib.parse import quote, urlencode
 NOTICE = """# Third-party software
 
 The programs include or link the packages below. Their licences are in the folders of the same names.
+`common-licenses` has the full texts that those only refer to.
 Each conda-forge package holds the recipe and patches that built it from the source given here. Paths of the build
 machine were replaced in the libraries, and their symbols stripped. You may replace any library with a compatible
 build, and debug the programs for that purpose. To replace a statically linked one, build Holdfast from its source.
@@ -98,5 +99,8 @@ def copy_licences(packages: list[Package], target: Path) -> None:
         else:
             (target / package.name).mkdir(parents=True)
             shutil.copy(package.licence_texts, target / package.name)
+    (target / "common-licenses").mkdir()
+    for name in ("Apache-2.0", "GPL-2", "GPL-3", "LGPL-2", "LGPL-2.1", "LGPL-3"):
+        shutil.copy(Path("/usr/share/common-licenses", name), target / "common-licenses")
     rows = (f"| {package.name} | {package.version} | {package.licence} | {package.source} |\n" for package in packages)
     (target / "README.md").write_text(NOTICE + "".join(rows))

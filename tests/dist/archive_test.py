@@ -93,14 +93,15 @@ def test_the_version_names_the_commit(root, program):
 def test_it_has_manuals_completions_and_licences(root):
     for name in ("man/man1/holdfast-run.1.gz", "man/man8/holdfastd.8.gz", "bash-completion/completions/holdfast",
                  "zsh/site-functions/_holdfast", "fish/vendor_completions.d/holdfast.fish", "doc/holdfast/LICENSE",
-                 "doc/holdfast/third-party/libzookeeper-st2/copyright"):
+                 "doc/holdfast/third-party/libzookeeper-st2/copyright", "doc/holdfast/third-party/common-licenses/LGPL-2.1"):
         assert (root.installed / "share" / name).stat().st_size > 0
     assert list(root.installed.glob("share/doc/holdfast/third-party/libmicrohttpd*/*"))
 
 
 def test_no_file_refers_to_the_build_folder(root):
     files = [path for path in root.installed.rglob("*") if path.is_file()]
-    assert [path for path in files if bytes(ROOT / ".deps") in path.read_bytes()] == []
+    assert [path for path in files if b"/.deps/" in path.read_bytes()] == []
+    assert SYSROOT or b"/opt/holdfast/ssl" in (root.installed / "lib/holdfast/libcrypto.so.3").read_bytes()
 
 
 def test_the_embedded_store_and_the_metrics(root):

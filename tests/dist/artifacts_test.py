@@ -72,6 +72,7 @@ def test_the_sboms_are_valid_cyclonedx(tmp_path):
 def test_the_archives_sbom_lists_shared_and_static_libraries():
     components = components_of(f"{ARCHIVE}.tar.gz")
     assert components["libgrpc"]["cpe"].startswith("cpe:2.3:a:grpc:grpc:1.83.")
+    assert components["libzookeeper-st2"]["cpe"].startswith("cpe:2.3:a:apache:zookeeper:3.8.0:")
     assert {linkage_of(components[name]) for name in ("libgrpc", "openssl", "libpq", "libzookeeper-st2")} == {"shared"}
     assert {linkage_of(components[name]) for name in ("cli11", "nlohmann_json", "libhiredis-dev")} == {"static"}
 
