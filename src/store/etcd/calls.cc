@@ -30,9 +30,8 @@ Calls::Calls(std::shared_ptr<grpc::Channel> channel, Completions* completions, L
       completions_(completions),
       login_(std::move(login)),
       clock_(clock),
-      on_broken_(std::move(on_broken)),
-      token_(login_.token) {
-  if (has_login() && token_.empty()) LogIn();
+      on_broken_(std::move(on_broken)) {
+  if (has_login()) LogIn();
 }
 
 Calls::Call* Calls::Take(std::unique_ptr<Call> call) {

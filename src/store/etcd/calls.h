@@ -53,7 +53,6 @@ inline constexpr Method<rpc::MemberListRequest, rpc::MemberListResponse> kMember
 struct Login {
   std::string user;  // empty if etcd needs no login, or the certificate identifies the user
   std::string password;
-  std::string token = {};  // from an earlier login; used until etcd refuses it
 };
 
 class Calls {

@@ -151,7 +151,6 @@ void EtcdService::Break(const grpc::Status& why) {
   Later([old] {});
   const std::string message = WhyNoConnection(why, old->server);
   const bool was_up = std::exchange(up_, false);
-  token_ = old->calls.token();
   old->calls.Fail(Unavailable(message));
   if (old->changes != nullptr) old->changes->Fail(Unavailable(message));
   if (old->watches != nullptr) old->watches->Fail(Unavailable(message));

@@ -137,7 +137,6 @@ class EtcdService final : public versioned::RecordService, private Reconnector::
   std::unique_ptr<Connection> connection_;  // null between two attempts
   ClusterPin pin_;                          // keeps this daemon on one etcd cluster
   uint64_t cluster_id_ = 0;                 // the last one that the pin accepted
-  std::string token_;                       // of the last login
   BootTime renew_fence_at_;
   int64_t fence_revision_ = 0;  // etcd's revision of the last fence that is known
   bool up_ = false;
