@@ -25,6 +25,8 @@ void FillEvent(const Hold& hold, HistoryEvent::Kind kind, BootTime at, HistoryEv
   event.hold_id = hold.hold_id;
   Overwrite(event.note, hold.details->terms.note);
   Overwrite(event.actor, hold.session->client_name);
+  Overwrite(event.session, {});
+  event.client = nullptr;
 }
 
 bool IsFirstEnd(Hold& hold) {

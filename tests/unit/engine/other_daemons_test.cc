@@ -112,6 +112,22 @@ TEST_F(OtherDaemons, AHeartbeatThatGoesToAnotherDaemonIsNoLoss) {
             (std::vector{HistoryEvent::Kind::kGranted, HistoryEvent::Kind::kAbandoned}));
 }
 
+TEST_F(OtherDaemons, ALaterEventKeepsNothingOfTheAbandonedHoldWhoseSlotItReuses) {
+  const Grant grant = Lock(Resumable(), /*feed=*/absl::Seconds(2));
+  rig_.Do(ChannelClosed{1, StreamEnd::kFellSilent});
+  TakeOverElsewhere(grant);
+  rig_.Pass(absl::Seconds(40));
+  const EventRing& ring = rig_.engine().telemetry().history.routine;
+  const uint64_t abandoned = ring.end() - 1;
+  ASSERT_EQ(ring[abandoned].session, kSession);
+
+  rig_.OpenAs(2, Resumable("another-session-of-bob-"));
+  while (ring.begin() <= abandoned) rig_.GiveUp(2, rig_.Take(2, rig_.MakeAcquire("other", kBob)));
+  ASSERT_EQ(ring[abandoned].kind, HistoryEvent::Kind::kReleased);
+  EXPECT_TRUE(ring[abandoned].session.empty());
+  EXPECT_EQ(ring[abandoned].client, nullptr);
+}
+
 TEST_F(OtherDaemons, AHeartbeatThatIsMissedWhileDisconnectedIsALoss) {
   Lock(Resumable(), /*feed=*/absl::Seconds(2));
   rig_.Do(ChannelClosed{1, StreamEnd::kFellSilent});
