@@ -60,3 +60,10 @@ def test_it_ignores_name_services_that_need_a_library(root, port):
     (root / "etc/passwd").write_text("worker:x:0:0::/:/bin/sh\n")
     done = run_and_list(root, f"locks.test:{port}")
     assert "worker@" in done.stdout, done.stderr
+
+
+def test_hold_takes_no_lock_without_proc(root):
+    command = ["unshare", "--map-root-user", f"--root={root}", "/bin/holdfast", "--address=unix:///none", "hold", "demo",
+               "--state-file=/lock", "--max-hold=1m"]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+    assert done.returncode == os.EX_USAGE and "/proc" in done.stderr, done.stderr

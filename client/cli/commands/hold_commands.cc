@@ -357,6 +357,10 @@ int ReleaseSaved(const SavedHold& hold) {
 }  // namespace
 
 int Execute(const GlobalOptions& global, const HoldOptions& options) {
+  // Without it, `check` and `release` could not recognize this job's lock.
+  if (access("/proc/self/fd", F_OK) != 0) {
+    return Report(global).Failure(absl::InvalidArgumentError("hold needs a mounted /proc"));
+  }
   HoldLog log(options.state_file);  // before the fork, for this command's ancestors
   const absl::StatusOr<int> exit_code =
       RunDetachable([&](const Detach& detach) { return Hold(global, options, log, detach); });
