@@ -58,7 +58,7 @@ class SessionLifecycle {
   // Confirms a client's `close` by ending its stream. If there are holds to release, it first
   // checks that the store responds, because a store can be silent for seconds before that is
   // noticed. Without a response the client gets no confirmation, and repeats its `close` at another
-  // daemon.
+  // daemon. A store that is known to be down, or that fails the check, does not delay it.
   void ConfirmClose(uint64_t channel, const Session* session);
   // Starts the linger, or shortens it so that this session still has time to reach the next daemon.
   void LimitLinger(const Session& session);
