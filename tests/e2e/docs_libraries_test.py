@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The libraries' READMEs have the same sections, and state the daemon's default max hold. tests/clients runs their examples."""
+"""The libraries' READMEs have the same sections, and warn of the max hold. tests/clients runs their examples."""
 
 import pathlib
 import re
@@ -19,6 +19,5 @@ def test_the_sections(page):
     assert re.findall(r"^## (.*)", page, re.MULTILINE) == ["Install", "Take a lock", "A lost lock", "Errors", "Testing", "Next"]
 
 
-def test_the_default_max_hold(page):
-    (minutes,) = re.findall(r"kDefaultMaxHold = absl::Minutes\((\d+)\)", (ROOT / "src/base/limits.h").read_text(encoding="utf-8"))
-    assert re.findall(r"lost after (\d+) minutes", page) == [minutes]
+def test_the_warning_of_the_max_hold_links_to_its_figure(page):
+    assert re.findall(r"A lock is lost after \[[^]]+\]\(([^)]+)\)", page) == ["../../docs/failures.md"]
