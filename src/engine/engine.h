@@ -70,13 +70,14 @@ class Engine {
   Output TakeOutput();
   void TakeOutput(Output* out);
 
-  // ---- Queries. They take a bounded time.
+  // ---- Queries. They take a bounded time, except FindInconsistency.
 
   EngineStatus status() const;
   // Counters and recent events (telemetry/telemetry.h).
   const Telemetry& telemetry() const;
   std::optional<SessionPresence> FindSession(const SharedText& session_id) const;
   // Up to 64 keys whose first waiter has waited for `at_least` or longer, the longest wait first.
+  // It looks at no more than 4096 keys, so with more it can miss the longest waits.
   std::vector<KeyWaiters> LongestWaits(absl::Duration at_least, BootTime now) const;
   // The grants of up to `count` holds of sessions, with their clients.
   std::vector<HistoryEvent> SomeHolds(size_t count) const;

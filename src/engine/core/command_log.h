@@ -6,7 +6,7 @@
 //  * A response is kept for kCommandMemory, within the limits kRememberedCommands and
 //    kRememberedBytes. The response that granted a hold is pinned: it stays for as long as the hold
 //    lives. That needs a hold of a session, and room (MayPin, Holds::Pin).
-//  * After that a fingerprint (a hash of the command's key) stays, for at most the newest
+//  * After that a fingerprint (a hash of the command's log key) stays, for at most the newest
 //    kForgottenCommands. It is enough to refuse to run the command again.
 //  * A command without effect, such as an acquire of a busy key, leaves nothing. It may run again
 //    under the same id.
@@ -51,13 +51,13 @@ class CommandLog {
   struct Mismatch {};
   using Found = std::variant<New, InProgress, LoggedAnswer, Forgotten, Mismatch>;
 
-  // The key of an Acquire. `scope` identifies the caller (Retries::ScopeOf), so that no caller gets
-  // the response of another.
+  // The log key of an Acquire: the `key` by which the methods below find the command. `scope`
+  // identifies the caller (Retries::ScopeOf), so that no caller gets the response of another.
   static SharedText Key(absl::string_view scope, const KeyName& name, absl::string_view command_id);
-  // The key of a Release or Renew.
+  // The log key of a Release or Renew.
   static SharedText ClaimKey(absl::string_view hold_id, absl::string_view owner,
                              const KeyName& name, absl::string_view command_id);
-  // The key of an AcquireAll.
+  // The log key of an AcquireAll.
   static SharedText SetKey(absl::string_view scope, absl::string_view ns,
                            absl::string_view command_id);
 

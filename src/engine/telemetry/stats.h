@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // What an engine has counted since it started. These are plain values, which a reader gets as a
-// copy. docs/monitoring.md defines each of them as a metric.
+// copy. docs/monitoring.md defines the metrics that are made from them. `crowded_key` and the times
+// of the latest events are not metrics: they are for diagnosis.
 #pragma once
 
 #include <array>
@@ -92,7 +93,7 @@ struct Stats {
   std::vector<NamespaceStats> namespaces;
   StoreStats store;
   RenewalStats renewals;
-  // The key whose queue of that length a waiter last joined; empty: none yet.
+  // The last key whose queue had at least kCrowdedQueue waiters after one joined; empty: none yet.
   KeyName crowded_key = {};
   RevocationStats revocations = {};
 };

@@ -4,10 +4,11 @@
 // write, so without the age a daemon that reads it for the first time would wait for that whole
 // lease again.
 //
-// etcd has no timestamps, but it reports the remaining time of a lease, in whole seconds of its
-// monotonic clock. Each record is attached to a lease that is never refreshed, and carries the age
-// that this lease had when the record was written (stored.h). A new etcd leader restarts all
-// leases, which only makes records look younger.
+// etcd has no timestamps, but it has leases of its own, which are what "lease" means from here on.
+// It reports the remaining time of a lease, in whole seconds of its monotonic clock. Each record is
+// attached to a lease that is never refreshed, and carries the age that this lease had when the
+// record was written (stored.h). A new etcd leader restarts all leases, which only makes records
+// look younger.
 //
 // Threading: the loop's thread.
 #pragma once

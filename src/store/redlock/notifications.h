@@ -3,9 +3,9 @@
 // Passes a Redlock's notifications on. It forwards the servers' wake-ups, which announce that a key
 // was released, to the engine. A wake-up is only a reason to try again: it can be repeated or lost.
 //
-// It also tracks whether any daemon watches, and then publishes this daemon's grants as watch
-// events. The servers cannot do that, because only the daemon knows that a quorum has granted the
-// key, and with which token.
+// It also tracks whether any daemon has a watch. While one does, it publishes this daemon's grants
+// as watch events. The servers cannot do that, because only the daemon knows that a quorum has
+// granted the key, and with which token.
 #pragma once
 
 #include <vector>

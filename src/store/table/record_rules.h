@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Pure functions on one key's record: which holds are compatible, what an ended hold leaves behind,
-// and how responses are built. The lock table decides when to call them.
+// Functions on one key's record: which holds are compatible, what an ended hold leaves behind, and
+// how responses are built. All are pure, except that EndHold and AddCount change their first
+// argument. The lock table decides when to call them.
 #pragma once
 
 #include <functional>
