@@ -3,6 +3,7 @@
 from contextlib import ExitStack, closing
 
 import pytest
+from holdfast.v1 import types_pb2
 
 from support.daemon import Daemon
 from support.raw_session import RawSession
@@ -115,6 +116,33 @@ def test_the_first_slot_of_a_new_node_keeps_its_lock_while_it_stays_open(cluster
     cluster.begin_move(slot, target)
     cluster.move_keys(slot, target)
     stays(hold.is_valid, 8, "the lock is renewed")
+
+
+@pytest.mark.parametrize(("arrived", "knows_slot"), [(False, False), (True, True)], ids=["at-source-new-slot", "at-target-known-slot"])
+def test_a_session_changes_its_daemon_while_a_slot_stays_open(cluster, start, stack, arrived, knows_slot):
+    slot = cluster.slot_of("{tag}")
+    target = next(port for port in cluster.primaries() if port != cluster.owner_of(slot))
+    (first, _), (second, client) = start(), start()
+    if knows_slot:
+        client.release(client.acquire("{tag}other"))
+    terms = {"lease": MAX_LEASE, "ttl": MAX_LEASE, "reconnect_grace": MAX_LEASE}
+    old = stack.enter_context(RawSession(first.address, **terms))
+    kinds = {"mutex": {}, "reader": {"mode": types_pb2.MODE_SHARED}, "permit": {"mode": types_pb2.MODE_PERMIT, "limit": 1}}
+    holds = [old.acquire("{tag}" + name, **fields) for name, fields in kinds.items()]
+    cluster.begin_move(slot, target)
+    cluster.move_keys(slot, target, only=lambda name: ("#" in name) != arrived)
+    first.kill()
+
+    new = stack.enter_context(RawSession(second.address, resumes=old, **terms))
+    assert {hold.key: hold.token for hold in new.holds.values()} == {hold.key: hold.token for hold in holds}
+    stays(lambda: all(hold.is_valid() for hold in new.holds.values()), MAX_LEASE + 1, "the locks are renewed")
+
+    cluster.move_keys(slot, target)
+    cluster.end_move(slot, target)
+    for hold in list(new.holds.values()):
+        assert not client.inspect(hold.key).free
+        new.release(hold)
+        assert client.inspect(hold.key).free
 
 
 def test_removing_an_emptied_shard_pauses_nothing(cluster, start):

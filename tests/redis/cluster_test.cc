@@ -254,6 +254,36 @@ TEST_F(ClusterTest, TheReleaseOfASoleHoldWaitsWhileItsSlotIsBeingMoved) {
   As<Released>(client->Wait(release));
 }
 
+TEST_F(ClusterTest, ATakeoverDuringAMigrationFencesOutTheOldEpochAndReportsARevocation) {
+  const auto cluster = RedisCluster::Start(2);
+  ASSERT_NE(cluster, nullptr);
+  auto client = Up(On(*cluster));
+  HoldRef before = Hold("k", "a");
+  before.session = "s";
+  before.epoch = 2;  // of a resumable session
+  HoldRef after = before;
+  after.epoch = 3;
+  const Granted granted = As<Granted>(client->Ask(Acquire(before, absl::Seconds(20))));
+  As<Forced>(client->Ask(ForceOp{before.name, before.hold_id, /*immediate=*/false}));
+  const size_t from = cluster->primary(0).Get({"EXISTS", "t:default:k"}) == "1" ? 0 : 1;
+  RedisServer& source = cluster->primary(from);
+  const std::string slot = source.Get({"CLUSTER", "KEYSLOT", "t:default:k"});
+  source.Run({"CLUSTER", "SETSLOT", slot, "MIGRATING", cluster->id(1 - from)});
+
+  // The other acquire shares a call with the takeover, and still has to wait.
+  const uint64_t other = client->Submit(Acquire(Hold("k", "b")));
+  AcquireOp takeover = Acquire(after, absl::Seconds(30));
+  takeover.operation = operation::TakeOver{};
+  const Granted taken = As<Granted>(client->Ask(takeover));
+  EXPECT_EQ(taken.token, granted.token);
+  EXPECT_LE(taken.lease_remaining, granted.lease_remaining);
+  EXPECT_EQ(taken.revoked, LossReason::kForced);
+
+  source.Run({"CLUSTER", "SETSLOT", slot, "STABLE"});
+  EXPECT_FALSE(std::holds_alternative<Granted>(client->Wait(other)));
+  As<HoldGone>(client->Ask(Release(before)));
+}
+
 TEST_F(ClusterTest, NothingIsDoneByHalvesWhileASlotIsBeingMoved) {
   const auto cluster = RedisCluster::Start(2);
   ASSERT_NE(cluster, nullptr);

@@ -20,6 +20,7 @@ class Cluster(RedisTopology):
     NODE = Server
 
     def start(self, _seed, lease):
+        self._lease = lease
         self._cluster = RedisCluster(self.folder, *self.SERVER_OPTIONS, "--cluster-node-timeout", 1000,
                                      "--cluster-replica-validity-factor", 0, node=self.NODE)
         self.servers, self._ids, self._gone = list(self._cluster.nodes.values()), self._cluster.ids, []
@@ -77,13 +78,16 @@ class Cluster(RedisTopology):
         return f"slot {slot} from {source} to {target}"
 
     def interrupt_migration(self, choice):
-        """Moves some of a slot's keys. Then one side may fail, and an operator may run `--cluster fix`."""
+        """Moves some of a slot's keys. Then the slot may stay open for longer than a lease, or one side may fail."""
         slot, source, target = self._plan_move(choice)
         self._open(slot, source, target)
         keys = source.call("CLUSTER", "GETKEYSINSLOT", slot, 1000)
         self._migrate(source, target, [key for key in keys if ("#state" in key) == (choice % 2 == 0) or "mutex" in key])
         text = f"slot {slot} from {source} to {target}"
-        if choice >= 6:
+        if choice in (4, 5):
+            self.timeline.run(self._lease + 2)
+            text += ", open for longer than a lease"
+        elif choice >= 6:
             self.timeline.run(0.3)
             text += f", then a restart of {self._restart(target if choice >= 8 else source, 'empty')}"
         return text

@@ -34,6 +34,15 @@ std::string MillisOr(const std::optional<absl::Duration>& span) {
   return span.has_value() ? absl::StrCat(absl::ToInt64Milliseconds(*span)) : "";
 }
 
+// Decodes the reply of calls/renew_migrating.lua.
+Result DecodeAlone(const redisReply& reply, const StoreRequest& request) {
+  if (const auto* op = std::get_if<AcquireOp>(&request.op)) return DecodeAcquire(reply, *op);
+  if (reply.type != REDIS_REPLY_ARRAY || reply.elements != renewed_row::kCells) {
+    return Unexpected(reply);
+  }
+  return DecodeRenewal(absl::MakeConstSpan(reply.element, reply.elements));
+}
+
 }  // namespace
 
 ClusterNode::ClusterNode(const RedisStoreOptions& options, const NodePlace& at, const RedisUrl& url,
@@ -152,11 +161,8 @@ void ClusterNode::Send(std::unique_ptr<Command> command) {
   } else if (command->slot == kNoSlot) {
     command->slot = layout_.SlotOf(NameOf(command->requests[0]));
   }
-  if (command->script == Script::kRenew && gate_.IsMoving(command->slot)) {
-    for (StoreRequest& renewal : command->requests) RenewAlone(std::move(renewal), false);
-    return;
-  }
-  gate_.Send(std::move(command));
+  if (gate_.IsMoving(command->slot)) SendEachAlone(TakeLockOnly(command));
+  if (command != nullptr) gate_.Send(std::move(command));
 }
 
 void ClusterNode::Encode(const Command& command, absl::string_view head, absl::string_view script,
@@ -200,10 +206,8 @@ void ClusterNode::NotCarriedOut(std::unique_ptr<Command> command, const SlotTrou
     return gate_.NotDone(std::move(command), SlotGate::Why::kElsewhere);
   }
   if (activity.migrations.empty()) monitor_.PollActivity();
-  if (command->script == Script::kRenew) {
-    for (StoreRequest& renewal : command->requests) RenewAlone(std::move(renewal), false);
-    return gate_.NotDone(slot, SlotGate::Why::kMoving);
-  }
+  SendEachAlone(TakeLockOnly(command));
+  if (command == nullptr) return gate_.NotDone(slot, SlotGate::Why::kMoving);
   gate_.NotDone(std::move(command), SlotGate::Why::kMoving);
 }
 
@@ -356,9 +360,7 @@ void ClusterNode::OnNotOpened(int slot, const redisReply& reply) {
     return gate_.NotOpened(slot, SlotGate::Why::kElsewhere);
   }
   if (trouble.kind == SlotTrouble::Kind::kMoving) {
-    for (const std::unique_ptr<Command>& command : gate_.TakeRenewals(slot)) {
-      for (StoreRequest& renewal : command->requests) RenewAlone(std::move(renewal), false);
-    }
+    SendEachAlone(gate_.TakeWaitingLockOnly(slot));
     if (activity.migrations.empty()) monitor_.PollActivity();
     connection_.Flush();
     return gate_.NotOpened(slot, SlotGate::Why::kMoving);
@@ -376,59 +378,58 @@ void ClusterNode::OnNotOpened(int slot, const redisReply& reply) {
   for (const std::unique_ptr<Command>& command : gate_.TakeWaiting(slot)) Refuse(*command, why);
 }
 
-// ---- Renewals while a slot is moved
+// ---- Renewals and takeovers while a slot migrates
 
-void ClusterNode::RenewAlone(StoreRequest renewal, bool asked) {
-  const RenewOp& op = std::get<RenewOp>(renewal.op);
+void ClusterNode::SendEachAlone(std::vector<StoreRequest> requests) {
+  for (StoreRequest& request : requests) SendAlone(std::move(request), /*asked=*/false);
+}
+
+void ClusterNode::SendAlone(StoreRequest request, bool asked) {
+  const auto* const renewal = std::get_if<RenewOp>(&request.op);
+  const HoldRef hold = renewal != nullptr ? renewal->hold : std::get<AcquireOp>(request.op).hold;
+  const absl::Duration lease =
+      renewal != nullptr ? absl::Ceil(renewal->lease, absl::Milliseconds(1)) : absl::ZeroDuration();
   if (asked) connection_.Call({"ASKING"}, [](const redisReply*) {});
   responder_.acknowledgements().NoteWrite();
-  const std::string key = layout_.LockKey(op.hold.name);
-  const std::string who = WhoOf(op.hold);
-  const std::string lease =
-      absl::StrCat(absl::ToInt64Milliseconds(absl::Ceil(op.lease, absl::Milliseconds(1))));
-  const std::string owner = op.hold.owner;
-  const std::string hold_id = op.hold.hold_id;
   static_assert(renew_migrating_arg::kOwner == 1 && renew_migrating_arg::kHoldId == 2 &&
                 renew_migrating_arg::kWho == 3 && renew_migrating_arg::kLease == 4);
-  const uint64_t id = renewal.id;
-  const auto answer = [this, asked, sent = clock_.Now(), renewal = std::move(renewal)](
-                          const redisReply* reply) { OnRenewedAlone(renewal, asked, sent, reply); };
-  if (!connection_.Call(
-          {"EVAL", scripts_.renew_migrating_text(), "1", key, owner, hold_id, who, lease},
-          answer)) {
+  const uint64_t id = request.id;
+  const auto answer = [this, asked, sent = clock_.Now(), request = std::move(request)](
+                          const redisReply* reply) { OnSentAlone(request, asked, sent, reply); };
+  if (!connection_.Call({"EVAL", scripts_.renew_migrating_text(), "1", layout_.LockKey(hold.name),
+                         hold.owner, hold.hold_id, WhoOf(hold), MillisOr(lease)},
+                        answer)) {
     responder_.RespondUnreachable(id, false);
   }
 }
 
-void ClusterNode::OnRenewedAlone(StoreRequest renewal, bool asked, BootTime sent,
-                                 const redisReply* reply) {
-  if (reply == nullptr) return responder_.RespondUnreachable(renewal.id, true);
+void ClusterNode::OnSentAlone(StoreRequest request, bool asked, BootTime sent,
+                              const redisReply* reply) {
+  if (reply == nullptr) return responder_.RespondUnreachable(request.id, true);
   const SlotTrouble trouble = ReadSlotTrouble(TextOf(reply));
   if (trouble.kind == SlotTrouble::Kind::kMoving && !asked) {
-    return cluster_.RenewAt(trouble.to, std::move(renewal));
+    return cluster_.SendAloneTo(trouble.to, std::move(request));
   }
-  if (trouble.kind == SlotTrouble::Kind::kElsewhere) return SendBehindOthers(std::move(renewal));
+  if (trouble.kind == SlotTrouble::Kind::kElsewhere) return SendBehindOthers(std::move(request));
   if (IsError(reply)) {
-    return responder_.Respond(renewal.id, StoreFailure{StoreFailureKind::kRefused, false,
+    return responder_.Respond(request.id, StoreFailure{StoreFailureKind::kRefused, false,
                                                        trouble.kind == SlotTrouble::Kind::kNone
                                                            ? std::string(TextOf(reply))
                                                            : kMoves});
   }
-  const bool whole = reply->type == REDIS_REPLY_ARRAY && reply->elements == renewed_row::kCells;
-  Result result = whole ? DecodeRenewal(absl::MakeConstSpan(reply->element, reply->elements))
-                        : Result(Unexpected(*reply));
+  Result result = DecodeAlone(*reply, request);
   // The data may have been lost on its way. Once the slot is open again, the hold can be reclaimed.
   if (std::holds_alternative<HoldGone>(result))
     result = StoreFailure{StoreFailureKind::kRefused, false, kMoves};
-  NoteChange(renewal, sent, result);
-  responder_.Respond(renewal.id, std::move(result));
+  NoteChange(request, sent, result);
+  responder_.Respond(request.id, std::move(result));
 }
 
-// The move is over, so it is an ordinary renewal again, for the slot's node.
-void ClusterNode::SendBehindOthers(StoreRequest renewal) {
-  auto command = std::make_unique<Command>(Script::kRenew);
-  command->slot = layout_.SlotOf(NameOf(renewal));
-  command->requests.push_back(std::move(renewal));
+void ClusterNode::SendBehindOthers(StoreRequest request) {
+  const bool renews = std::holds_alternative<RenewOp>(request.op);
+  auto command = std::make_unique<Command>(renews ? Script::kRenew : Script::kApply);
+  command->slot = layout_.SlotOf(NameOf(request));
+  command->requests.push_back(std::move(request));
   gate_.Send(std::move(command));
 }
 

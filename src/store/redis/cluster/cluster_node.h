@@ -49,9 +49,9 @@ class ClusterNode final : public NodeState,
   // If the slot is in use, opens it soon, before a request needs it. Its marker then names this
   // server, so that a later data loss on another server does not give it a grace period.
   void OpenSoon(int slot);
-  // Sends a renewal whose slot is migrating, with a script that accesses only the lock's key.
-  // `asked`: this server is importing the slot, so ASKING must precede the call.
-  void RenewAlone(StoreRequest renewal, bool asked);
+  // Sends a renewal or takeover whose slot is migrating, with a script that accesses only the
+  // lock's key. `asked`: this server is importing the slot, so ASKING must precede the call.
+  void SendAlone(StoreRequest request, bool asked);
   // The slot has come from another server, with wait queues that have entries of `daemon`.
   // Continues that daemon's heartbeats here.
   void TakeOverQueues(int slot, const std::string& daemon);
@@ -95,9 +95,10 @@ class ClusterNode final : public NodeState,
   void OnMarker(int slot, BootTime sent, const redisReply& reply);
   void OnNotOpened(int slot, const redisReply& reply);
   void NotCarriedOut(std::unique_ptr<Command> command, const SlotTrouble& trouble);
-  void OnRenewedAlone(StoreRequest renewal, bool asked, BootTime sent, const redisReply* reply);
-  // The migration is over, so the renewal joins the slot's other calls again.
-  void SendBehindOthers(StoreRequest renewal);
+  void SendEachAlone(std::vector<StoreRequest> requests);
+  void OnSentAlone(StoreRequest request, bool asked, BootTime sent, const redisReply* reply);
+  // The migration is over, so the request joins the slot's other calls again.
+  void SendBehindOthers(StoreRequest request);
   // A listing leaves out the keys of a slot that is being moved.
   void SkipSlot(std::unique_ptr<Command> command);
   void Refuse(const Command& command, const std::string& why);

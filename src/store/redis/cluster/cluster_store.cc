@@ -306,15 +306,15 @@ void ClusterStore::HandOver(int slot, std::vector<StoreRequest> requests) {
   for (StoreRequest& request : requests) Seek(std::move(request));
 }
 
-void ClusterStore::RenewAt(const RedisAddress& address, StoreRequest renewal) {
+void ClusterStore::SendAloneTo(const RedisAddress& address, StoreRequest request) {
   for (ClusterNode* const node : AllUp()) {
     const RedisAddress& own = node->place.address;
     if (own == address || (own.hostname == address.host && own.port == address.port)) {
-      return node->RenewAlone(std::move(renewal), /*asked=*/true);
+      return node->SendAlone(std::move(request), /*asked=*/true);
     }
   }
   RefreshMapSoon();
-  Respond(renewal.id, TemporaryFailure("the new server of the key's hash slot is not known yet"));
+  Respond(request.id, TemporaryFailure("the new server of the key's hash slot is not known yet"));
 }
 
 // Lists one server after the other. The cursor names the server and holds its own cursor.

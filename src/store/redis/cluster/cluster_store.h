@@ -65,8 +65,8 @@ class ClusterStore final : public Store {
   void OnElsewhere(int slot, const RedisAddress& address);
   // The slot's previous node has nothing of it in flight. These requests go to the next one.
   void HandOver(int slot, std::vector<StoreRequest> requests);
-  // The renewal's slot is being moved, and its lock has arrived at `address` already.
-  void RenewAt(const RedisAddress& address, StoreRequest renewal);
+  // The slot of this renewal or takeover is migrating, and its lock has arrived at `address`.
+  void SendAloneTo(const RedisAddress& address, StoreRequest request);
   // Sends recent writes again after a data loss (Recovery::Repeat).
   void Repeat(std::vector<StoreRequest> requests);
   void Respond(uint64_t id, Result result);

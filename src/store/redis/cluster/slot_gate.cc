@@ -13,7 +13,22 @@ constexpr absl::Duration kLongestPause = absl::Milliseconds(50);
 // How long a call waits for its slot. Most failovers take longer.
 constexpr absl::Duration kGateTimeout = absl::Seconds(2);
 
+bool NeedsSlot(const StoreRequest& request) {
+  const auto* const acquire = std::get_if<AcquireOp>(&request.op);
+  return acquire != nullptr ? !acquire->is<operation::TakeOver>()
+                            : !std::holds_alternative<RenewOp>(request.op);
+}
+
 }  // namespace
+
+std::vector<StoreRequest> TakeLockOnly(std::unique_ptr<Command>& command) {
+  std::vector<StoreRequest> taken;
+  for (StoreRequest& request : std::exchange(command->requests, {})) {
+    (NeedsSlot(request) ? command->requests : taken).push_back(std::move(request));
+  }
+  if (!taken.empty() && command->requests.empty()) command.reset();
+  return taken;
+}
 
 SlotGate::Slot& SlotGate::At(int number) {
   std::unique_ptr<Slot>& slot = slots_[number];
@@ -97,17 +112,14 @@ SlotGate::Commands SlotGate::TakeWaiting(int number) {
   return TakeAll(slot);
 }
 
-SlotGate::Commands SlotGate::TakeRenewals(int number) {
+std::vector<StoreRequest> SlotGate::TakeWaitingLockOnly(int number) {
   Slot& slot = At(number);
-  Commands renewals;
+  std::vector<StoreRequest> taken;
   for (std::unique_ptr<Command>& command : TakeAll(slot)) {
-    if (command->script == Script::kRenew) {
-      renewals.push_back(std::move(command));
-    } else {
-      slot.waiting.push_back(std::move(command));
-    }
+    for (StoreRequest& request : TakeLockOnly(command)) taken.push_back(std::move(request));
+    if (command != nullptr) slot.waiting.push_back(std::move(command));
   }
-  return renewals;
+  return taken;
 }
 
 SlotGate::Commands SlotGate::TakeAll(Slot& slot) {

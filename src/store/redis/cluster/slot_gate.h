@@ -29,6 +29,10 @@
 
 namespace holdfast::redis {
 
+// Removes the requests that need only their lock's key, and so can go on while the slot migrates:
+// renewals and takeovers. Resets `command` if it had no others.
+std::vector<StoreRequest> TakeLockOnly(std::unique_ptr<Command>& command);
+
 class SlotGate {
  public:
   using Commands = std::vector<std::unique_ptr<Command>>;
@@ -64,8 +68,8 @@ class SlotGate {
   void Open(int slot);
   void Opened(int slot, std::string marker);
   void NotOpened(int slot, Why why);
-  // Removes the renewals that wait for the slot to be opened.
-  Commands TakeRenewals(int slot);
+  // Applies TakeLockOnly() to the calls that wait for the slot to be opened.
+  std::vector<StoreRequest> TakeWaitingLockOnly(int slot);
   // Opening has failed for another reason. Removes all calls, which the host has to fail.
   Commands TakeWaiting(int slot);
 

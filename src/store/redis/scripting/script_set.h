@@ -83,7 +83,7 @@ class ScriptSet {
   const std::string& open_slot_text() const { return open_slot_; }
   const std::string& meet_text() const { return meet_; }
   const std::string& check_shard_text() const { return check_shard_; }
-  // For one lock whose slot is being moved.
+  // Renews or takes over one hold whose slot is migrating.
   const std::string& renew_migrating_text() const { return renew_migrating_; }
 
  private:
