@@ -2,6 +2,7 @@
 """The daemons, and the operations on them."""
 import math
 import signal
+import threading
 
 from schedule import NotApplicable, pick
 
@@ -83,12 +84,13 @@ class Fleet:
         return f"{member.name} for {seconds} s"
 
     def connections_break(self, choice):
-        """Cuts the remote client's connections several times, so also during the next operation."""
+        """Cuts the remote client's connections several times, so also during the next operation. The timeline stands still
+        during some operations, so timers do it."""
         for member in self.members:
             if choice % 2:
                 member.link.lose_answers()
             for delay in (0.2, 1 + choice / 12, 3):
-                self._timeline.after(delay, member.link.cut)
+                threading.Timer(delay, member.link.cut).start()
         return "after losing responses" if choice % 2 else "at once"
 
     def reconfigure(self, member, url):
