@@ -177,10 +177,16 @@ void KeyRequests::DropOrUndo(Key& key, RequestIt at) {
   agenda_.NoteChange(key);
 }
 
-void KeyRequests::NoteSent(Key& key, RequestIt at, uint64_t id) {
+void KeyRequests::NoteSent(Key& key, RequestIt at, uint64_t id, uint64_t epoch) {
   KeyRequest& request = *ToMutable(key.mutable_requests().list, at);
   request.id = id;
   request.sent = env_.now;
+  request.sent_epoch = epoch;
+}
+
+void KeyRequests::Repeat(Key& key, RequestIt at) {
+  ToMutable(key.mutable_requests().list, at)->id = 0;
+  agenda_.NoteChange(key);
 }
 
 void KeyRequests::SetAttempt(Key& key, RequestIt at, const AcquireAttempt& as_sent) {

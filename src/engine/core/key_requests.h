@@ -63,7 +63,9 @@ class KeyRequests {
 
   // Stores an attempt as it is about to be sent.
   void SetAttempt(Key& key, RequestIt at, const AcquireAttempt& as_sent);
-  void NoteSent(Key& key, RequestIt at, uint64_t id);
+  void NoteSent(Key& key, RequestIt at, uint64_t id, uint64_t epoch);
+  // The request has had no effect, and is to be sent again at once.
+  void Repeat(Key& key, RequestIt at);
   // Removes a request that has its response, and clears the key's failure. Returns a list of one.
   RequestList TakeCompleted(Key& key, RequestIt at);
   // Removes a request without sending it. The callers of a release get the store's last failure.

@@ -64,6 +64,7 @@ struct KeyRequest {
   bool is_low_priority = false;  // it is in RequestQueue::low_priority
   uint64_t id = 0;               // the StoreRequest that is in flight for it, or 0
   BootTime sent;                 // when it was last sent
+  uint64_t sent_epoch = 0;       // the epoch that it had then
   bool maybe_applied = false;    // the store may have applied it when it was sent before
   // When the request becomes stale. A release is then dropped, because its hold has expired in the
   // store; but it is kept for as long as the hold has a record. An attempt is restarted under a new

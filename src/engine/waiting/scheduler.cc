@@ -251,12 +251,14 @@ bool Scheduler::CanHandOff(const Key& key, const KeyRequest& request) const {
 void Scheduler::Send(Key& key, RequestIt at) {
   if (at->attempt() != nullptr) return SendAttempt(key, at);
   StoreRequest& out = ctx_.outbox.NewKeyRequest(key);
+  uint64_t epoch = 0;
   if (const auto* pass_on = std::get_if<PassOn>(&at->what)) {
     out.op = PassOnOp{key.name, pass_on->place, pass_on->kind};
   } else {
-    FillRelease(*at, ctx_.sessions.EpochToSend(*at), out.op.emplace<ReleaseOp>());
+    epoch = ctx_.sessions.EpochToSend(*at);
+    FillRelease(*at, epoch, out.op.emplace<ReleaseOp>());
   }
-  ctx_.requests.NoteSent(key, at, out.id);
+  ctx_.requests.NoteSent(key, at, out.id, epoch);
 }
 
 void Scheduler::SendAttempt(Key& key, RequestIt at) {
@@ -269,8 +271,17 @@ void Scheduler::SendAttempt(Key& key, RequestIt at) {
   ctx_.requests.SetAttempt(key, at, shared_queue_.ForAttempt(waiter, kind));
   StoreRequest& out = ctx_.outbox.NewKeyRequest(key);
   AcquireOp& op = std::get<AcquireOp>(out.op);  // a new StoreRequest holds an AcquireOp
-  FillAcquire(*at, ctx_.sessions.EpochToSend(*at), ctx_, op);
-  ctx_.requests.NoteSent(key, at, out.id);
+  const uint64_t epoch = ctx_.sessions.EpochToSend(*at);
+  FillAcquire(*at, epoch, ctx_, op);
+  ctx_.requests.NoteSent(key, at, out.id, epoch);
+}
+
+bool Scheduler::WasOvertaken(const KeyRequest& request, const StoreReply& reply) const {
+  const auto* const gone = std::get_if<HoldGone>(&reply.result);
+  if (gone == nullptr || gone->owner_count == 0) return false;
+  const bool is_wanted =
+      request.attempt() != nullptr ? request.attempt()->waiter != nullptr : IsRelease(request);
+  return is_wanted && ctx_.sessions.EpochToSend(request) > request.sent_epoch;
 }
 
 RequestList Scheduler::TakeCompleted(Key& key, const StoreReply& reply) {
@@ -283,6 +294,10 @@ RequestList Scheduler::TakeCompleted(Key& key, const StoreReply& reply) {
     // The attempt still counts as in flight here, so its grant is undone below.
     queue_.Respond(*waiter, ctx_.sessions.WhyOver(waiter->session));
     waiter = nullptr;
+  }
+  if (WasOvertaken(*at, reply)) {
+    ctx_.requests.Repeat(key, at);
+    return {};
   }
   const auto* failure = std::get_if<StoreFailure>(&reply.result);
   if (failure != nullptr && IsRepeated(*at, *failure)) {

@@ -76,6 +76,9 @@ class Scheduler {
   bool CanHandOff(const Key& key, const KeyRequest& request) const;
   void Send(Key& key, RequestIt at);
   void SendAttempt(Key& key, RequestIt at);
+  // Whether the session's own later epoch may have fenced the request out. While a hash slot of a
+  // Redis Cluster migrates, renewals overtake the requests that wait for it.
+  bool WasOvertaken(const KeyRequest& request, const StoreReply& reply) const;
   void OnFailure(Key& key, RequestIt at, const StoreFailure& failure);
   void Unsubscribe(Key& key);
 
