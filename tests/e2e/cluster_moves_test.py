@@ -13,6 +13,7 @@ from support.unary_client import UnaryClient
 from support.waiting import TIMEOUT, stays, until
 
 MAX_LEASE = 10
+RESUMABLE = {"lease": MAX_LEASE, "ttl": MAX_LEASE, "features": ["resume"]}
 
 
 @pytest.fixture
@@ -35,6 +36,15 @@ def start(cluster, stack):
         daemon = stack.enter_context(Daemon(cluster.url, f"--max-lease={MAX_LEASE}s", ready=ready))
         return daemon, stack.enter_context(UnaryClient(daemon.address))
     return start_daemon
+
+
+def open_slot(cluster, arrived):
+    """Begins to migrate the slot of "{tag}", and moves either its locks or Holdfast's other keys. Returns it and its target."""
+    slot = cluster.slot_of("{tag}")
+    target = next(port for port in cluster.primaries() if port != cluster.owner_of(slot))
+    cluster.begin_move(slot, target)
+    cluster.move_keys(slot, target, only=lambda name: ("#" in name) != arrived)
+    return slot, target
 
 
 def first_decision(client, key):
@@ -120,21 +130,22 @@ def test_the_first_slot_of_a_new_node_keeps_its_lock_while_it_stays_open(cluster
 
 @pytest.mark.parametrize(("arrived", "knows_slot"), [(False, False), (True, True)], ids=["at-source-new-slot", "at-target-known-slot"])
 def test_a_session_changes_its_daemon_while_a_slot_stays_open(cluster, start, stack, arrived, knows_slot):
-    slot = cluster.slot_of("{tag}")
-    target = next(port for port in cluster.primaries() if port != cluster.owner_of(slot))
     (first, _), (second, client) = start(), start()
     if knows_slot:
         client.release(client.acquire("{tag}other"))
-    terms = {"lease": MAX_LEASE, "ttl": MAX_LEASE, "reconnect_grace": MAX_LEASE}
-    old = stack.enter_context(RawSession(first.address, **terms))
+    old = stack.enter_context(RawSession(first.address, **RESUMABLE))
     kinds = {"mutex": {}, "reader": {"mode": types_pb2.MODE_SHARED}, "permit": {"mode": types_pb2.MODE_PERMIT, "limit": 1}}
     holds = [old.acquire("{tag}" + name, **fields) for name, fields in kinds.items()]
-    cluster.begin_move(slot, target)
-    cluster.move_keys(slot, target, only=lambda name: ("#" in name) != arrived)
+    expired = old.acquire("{tag}expired", max_hold=0.1)
+    old.wait_lost(expired, TIMEOUT)
+    client.wait_free(expired.key, TIMEOUT)
+    expired.lost = None  # the client has missed the loss, and still names the lock
+    slot, target = open_slot(cluster, arrived=arrived)
     first.kill()
 
-    new = stack.enter_context(RawSession(second.address, resumes=old, **terms))
-    assert {hold.key: hold.token for hold in new.holds.values()} == {hold.key: hold.token for hold in holds}
+    new = stack.enter_context(RawSession(second.address, resumes=old, **RESUMABLE))
+    assert [lost.key for lost in new.opened.lost] == [expired.key]
+    assert {hold.key: (hold.token, hold.mode) for hold in new.holds.values()} == {hold.key: (hold.token, hold.mode) for hold in holds}
     stays(lambda: all(hold.is_valid() for hold in new.holds.values()), MAX_LEASE + 1, "the locks are renewed")
 
     cluster.move_keys(slot, target)
@@ -143,6 +154,44 @@ def test_a_session_changes_its_daemon_while_a_slot_stays_open(cluster, start, st
         assert not client.inspect(hold.key).free
         new.release(hold)
         assert client.inspect(hold.key).free
+
+
+def test_a_release_that_waits_for_its_slot_survives_the_confirmation_of_a_resume(cluster, start, stack):
+    (first, _), (second, client) = start(), start()
+    old = stack.enter_context(RawSession(first.address, **RESUMABLE))
+    for _ in range(3):
+        hold = old.acquire("{tag}nested", owner="owner-of-nested-locks")
+    slot, target = open_slot(cluster, arrived=False)
+    source = cluster.clients[cluster.owner_of(slot)]
+    release = old.begin_release(hold)
+    first.kill()
+    old.ended.result(TIMEOUT)
+    assert release in old.unanswered()
+
+    new = stack.enter_context(RawSession(second.address, resumes=old, **RESUMABLE))
+    new.ping()
+
+    def epoch():
+        return int(source.hget("holdfast:default:{tag}nested", f"#h{hold.hold_id}").split("\x1f")[-2])
+
+    until(lambda: epoch() % 2 == 0, TIMEOUT, "a renewal has stored the confirmed epoch")
+    cluster.move_keys(slot, target)
+    cluster.end_move(slot, target)
+    until(lambda: client.inspect(hold.key).holders[0].hold_count == 2, TIMEOUT, "the release is applied")
+    assert new.lost.empty()
+
+
+def test_a_lock_that_changed_its_daemon_is_reclaimed_after_a_cancelled_migration(cluster, start, stack):
+    (first, _), (second, client) = start(), start()
+    old = stack.enter_context(RawSession(first.address, **RESUMABLE))
+    hold = old.acquire("{tag}held")
+    slot, target = open_slot(cluster, arrived=True)
+    first.kill()
+    new = stack.enter_context(RawSession(second.address, resumes=old, **RESUMABLE))
+    for port in (cluster.owner_of(slot), target):
+        cluster.ask(port, "CLUSTER SETSLOT", slot, "STABLE")
+    until(lambda: not new.lost.empty() or not client.inspect(hold.key).free, TIMEOUT, "the lock is back at the source")
+    assert new.lost.empty()
 
 
 def test_removing_an_emptied_shard_pauses_nothing(cluster, start):

@@ -418,8 +418,12 @@ void ClusterNode::OnSentAlone(StoreRequest request, bool asked, BootTime sent,
                                                            : kMoves});
   }
   Result result = DecodeAlone(*reply, request);
+  if (std::holds_alternative<Granted>(result) || std::holds_alternative<Renewed>(result)) {
+    cluster_.recovery().NoteHoldWithoutMarker(layout_.SlotOf(NameOf(request)));
+  }
   // The data may have been lost on its way. Once the slot is open again, the hold can be reclaimed.
-  if (std::holds_alternative<HoldGone>(result))
+  // After a takeover that finds nothing, the engine sends that reclaim itself.
+  if (std::holds_alternative<HoldGone>(result) && std::holds_alternative<RenewOp>(request.op))
     result = StoreFailure{StoreFailureKind::kRefused, false, kMoves};
   NoteChange(request, sent, result);
   responder_.Respond(request.id, std::move(result));

@@ -138,6 +138,7 @@ class ClusterRecovery {
     time_.now = now;
     history_.NoteAnswer(slot);
   }
+  void NoteHoldWithoutMarker(int slot) { history_.NoteHoldWithoutMarker(slot); }
   void NoteToken(int64_t token) { token_ = std::max(token_, token); }
 
   // ---- Shards

@@ -19,6 +19,12 @@ void SlotHistory::NoteAnswer(int slot) {
   use.answered_at = clock_.Now();
 }
 
+void SlotHistory::NoteHoldWithoutMarker(int slot) {
+  Use& use = uses_[static_cast<size_t>(slot)];
+  use.answered_in = forgettings_;
+  use.marker = use.marker.value_or(0);
+}
+
 std::optional<absl::Duration> SlotHistory::SeenFor(int slot) const {
   const Use& use = uses_[static_cast<size_t>(slot)];
   if (use.answered_at == BootTime()) return std::nullopt;

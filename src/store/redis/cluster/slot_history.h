@@ -46,6 +46,9 @@ class SlotHistory {
 
   // A call found the slot's marker as it expected.
   void NoteAnswer(int slot);
+  // A hold was renewed or taken over during a migration, when the marker cannot be read. From now
+  // on Opened() reports a loss, even if the slot was never opened before.
+  void NoteHoldWithoutMarker(int slot);
   // The time since the last NoteAnswer(); nullopt if there was none.
   std::optional<absl::Duration> SeenFor(int slot) const;
 
@@ -56,9 +59,9 @@ class SlotHistory {
 
  private:
   struct Use {
-    uint32_t answered_in = 0;  // `forgettings_` at the last NoteAnswer()
+    uint32_t answered_in = 0;  // `forgettings_` at the slot's last response
     BootTime answered_at;
-    std::optional<size_t> marker;  // a hash of it; unset: never opened
+    std::optional<size_t> marker;  // a hash of it; 0: not known; unset: the slot was never used
     SlotMove move;
   };
 
