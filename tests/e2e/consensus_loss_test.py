@@ -65,6 +65,22 @@ def test_a_store_that_comes_back_empty_has_a_grace_period_for_all_daemons(kind, 
             other.acquire("k")
 
 
+def test_a_daemon_that_missed_the_loss_gives_a_held_key_back_to_its_holder(kind, folder):
+    with kind(folder) as group, Daemon(group.url) as old, UnaryClient(old.address) as client, \
+            RawSession(old.address, ttl=60, lease=60) as session:
+        for _ in range(50):
+            client.release(client.acquire("raises the revision"))
+        first = session.acquire("k")
+        old.program.stop()  # so that it reports the loss after the second grant
+        group.recreate()
+        with Daemon(group.url) as new, RawSession(new.address) as rival:
+            second = rival.acquire("k")
+            old.program.go_on()
+            assert rival.wait_lost(second, 40) == "STORE_LOST_IT"
+            assert second.token < first.token and first.is_valid()
+            assert [holder.fencing_token for holder in client.inspect("k").holders] == [first.token]
+
+
 def test_the_grace_period_ends_by_itself_and_leaves_no_record(kind, folder):
     with kind(folder) as group, Daemon(group.url, "--max-lease=3s") as daemon, UnaryClient(daemon.address) as client:
         for _ in range(50):

@@ -27,6 +27,14 @@ def _missed_a_wipe(use, earlier, wiped_at):
     return any(earlier.began < wipe < starts[-1] + _CONNECTING for wipe in wiped_at if wipe < use.began)
 
 
+def _granted_twice(uses, wiped_at):
+    """Where a daemon that missed a wipe granted a held key, the use with the lower token. The store gives the key to the other."""
+    for of_key in _by_key(uses):
+        for earlier, later in itertools.combinations(of_key, 2):
+            if later.began < max(earlier.ended, earlier.valid_until) and _missed_a_wipe(later, earlier, wiped_at):
+                yield min(later, earlier, key=lambda use: use.token)
+
+
 def overlaps(uses, wiped_at):
     for of_key in _by_key(uses):
         for number, use in enumerate(of_key):
@@ -65,17 +73,20 @@ def _time_within(spans, start, end):
     return sum(max(0, min(end, last) - max(start, first)) for first, last, *_ in spans)
 
 
-def false_losses(uses, lease, outages, fleet_faults, store_steps, slow, returns):
+def false_losses(uses, lease, outages, fleet_faults, store_steps, slow, returns, wiped_at):
     """A lock may expire when its store or a daemon was away for part of its last lease. It must not be taken early, unless
     a session with a reconnect grace moved between a loss of data and the reclaim, or a stalled primary `returns`
     with grants of its own. A resume can also miss the one renewal that a failover has lost.
 
     A store that is `slow`, within a fifth of the lease, excuses only what needs several round trips: a contended key, a move,
     or the recovery from another fault."""
+    granted_twice = {id(use) for use in _granted_twice(uses, wiped_at)}
     for use in (use for use in uses if use.loss not in ("", "DRAINED")):
         since = use.lost_at - lease - 1
         # TAKEN_OVER: the stalled primary granted a late copy of the holder's own request.
         if use.loss in ("STORE_LOST_IT", "TAKEN_OVER", NOT_RECLAIMED) and any(since < moment < use.lost_at for moment in returns):
+            continue
+        if use.loss == "STORE_LOST_IT" and id(use) in granted_twice:
             continue
         moved = use.loss == NOT_RESUMED or (use.loss == NOT_RECLAIMED and use.valid_for < lease / 3)
         if moved and any(since - lease < last and first < use.lost_at for first, last in store_steps):

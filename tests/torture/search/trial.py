@@ -150,7 +150,8 @@ def run(topology, seed, sequence, *, sticky, only, lease):
     away = outages.spans + links.outages
     disturbances = [*(moment for moment, _ in timeline.log), *(last for _, last in away)]
     result.faults += [*judge.overlaps(load.uses, store.wiped_at),
-                      *judge.false_losses(load.uses, lease, away, fleet_faults, store_steps, links.slow, getattr(store, "returns", ())),
+                      *judge.false_losses(load.uses, lease, away, fleet_faults, store_steps, links.slow, getattr(store, "returns", ()),
+                                          store.wiped_at),
                       *judge.long_pauses(load.uses, end, lease, disturbances), *judge.revivals(load.revived)]
     if not store.wiped_at:
         result.faults += judge.falling_tokens(load.uses)
