@@ -277,7 +277,7 @@ void Redlock::UpdateHealth() {
     const std::string& obstacle = membership_.obstacle();
     why_down_ = obstacle.empty() ? "this daemon's server list is being published" : obstacle;
     if (obstacle.empty() && !up_) return;
-  } else if (downs <= members_.size() - quorum) {
+  } else if (!up_ && downs <= members_.size() - quorum) {
     return;  // the others are still connecting
   }
   if (std::exchange(up_, false)) FailAll();

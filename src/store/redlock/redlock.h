@@ -97,7 +97,7 @@ class Redlock final : public Store, private Member::Owner, private Coordinator {
   StoreListener* listener_ = nullptr;
 
   bool started_ = false;  // it was up once
-  bool up_ = false;
+  bool up_ = false;       // only while a quorum of the members is up
   std::string why_down_;
   std::string last_change_;                  // of a server's health
   BootTime grace_until_;                     // BootTime(): a quorum can grant

@@ -42,6 +42,25 @@ TEST_F(FailureTest, WithThreeDeadAllIsAnsweredThatItCannotBeKnown) {
   Ask<Renewed>(RenewOp{Hold("a"), absl::Seconds(30)});
 }
 
+class TwoStillConnectingTest : public RedlockRig {
+ protected:
+  TwoStillConnectingTest() : RedlockRig(/*connecting=*/2) {}
+};
+
+TEST_F(TwoStillConnectingTest, TheStoreIsDownAsSoonAsItLosesItsQuorum) {
+  Ask<Granted>(Take(Hold("a")));
+  servers_[4]->Die();
+  store_->Flush();
+  ASSERT_EQ(Events(StoreEvent::Kind::kDown), 1u);
+  EXPECT_NE(listener_.events.back().detail.find("2 of 5"), std::string::npos);
+
+  servers_[0]->up = true;
+  store_->Flush();
+  EXPECT_EQ(Events(StoreEvent::Kind::kUp), 2u);
+  Ask<Granted>(Take(Hold("b", "k2")));
+  EXPECT_EQ(Events(StoreEvent::Kind::kGrace), 0u);
+}
+
 TEST_F(FailureTest, AServerThatForgotIsGivenTheHoldsBackAndLetsNobodyIn) {
   for (const Mode mode : {Mode::kExclusive, Mode::kShared}) {
     const HoldRef hold = Hold("a", mode == Mode::kShared ? "shared" : "exclusive");

@@ -44,7 +44,7 @@ class FakeServer final : public Store {
   }
   void Submit(StoreRequest request) override { queue_.push_back(std::move(request)); }
   void Flush() override {
-    if (!started_) {
+    if (!started_ && up) {
       started_ = true;
       Emit(StoreEvent::Kind::kUp);
     }
@@ -175,11 +175,13 @@ class RedlockRig : public ::testing::Test {
     RedlockRig* const rig_;
   };
 
-  RedlockRig() {
+  // The first `connecting` servers report nothing until they are `up`.
+  explicit RedlockRig(size_t connecting = 0) {
     std::vector<std::unique_ptr<Store>> stores;
     for (size_t i = 0; i < kServers; ++i) {
       walls_[i].millis += static_cast<int64_t>(i) * 1000;  // no two clocks agree
       auto server = std::make_unique<FakeServer>(&clock_, &walls_[i]);
+      server->up = i >= connecting;
       servers_[i] = server.get();
       stores.push_back(std::move(server));
     }
