@@ -27,6 +27,8 @@ namespace {
 constexpr absl::Duration kDrainLimit = absl::Seconds(10);
 // To notice a dead connection, resume and release.
 constexpr Nanos kDeliveryTime = 7 * kSecond;
+// The next ping of a session that only waits, that ping's timeout, and a resume.
+constexpr Nanos kLeavingTime = 17 * kSecond;
 // A renewal and the ping that reports it.
 constexpr Nanos kRecoveryTime = 14 * kSecond;
 
@@ -179,11 +181,18 @@ void Outages::RestartWithoutStore() {
 }
 
 void Outages::FreezeOne() {
-  const std::optional<size_t> address = world_.OneOf(s_.session_clients)->address();
+  SessionClient& client = *world_.OneOf(s_.session_clients);
+  const std::optional<size_t> address = client.address();
   if (s_.fleet.size() == 1 || !address.has_value() || s_.fleet.At(*address) == nullptr) return;
   const Nanos time = world_.Millis(8000, 19'000);
+  const std::optional<uint64_t> request = client.oldest_request();
   s_.fleet.At(*address)->Freeze(time);
-  s_.RunFor(time + 20 * kSecond);
+  s_.RunFor(time - kMillisecond);
+  if (time > kLeavingTime && request.has_value() && client.oldest_request() == request &&
+      client.address() == address) {
+    s_.checker.Fail(client.name(), " still waits for a response from a frozen daemon");
+  }
+  s_.RunFor(20 * kSecond);
 }
 
 void Outages::CloseASession() { world_.OneOf(s_.session_clients)->Close(/*at_once=*/true); }

@@ -62,6 +62,11 @@ class SessionClient final : public Client {
   // Null or unset: no stream is open.
   Connection* connection();
   std::optional<size_t> address();
+  // The id of its oldest request without a response.
+  std::optional<uint64_t> oldest_request() const {
+    if (!session_.has_value() || session_->pending.empty()) return std::nullopt;
+    return session_->pending.begin()->first;
+  }
   const SessionStyle& style() const { return style_; }
   // So far, for all its sessions.
   int64_t dials() const { return dials_; }
