@@ -55,6 +55,7 @@ MUTANTS = [
      "case EndCause::kDrained: return session.as<session_state::Detached>() ? kRelease : kAbandon; case EndCause::kSuperseded:"),
     ("stalled-takeover-is-loss", OUTAGES, "resumes.cc", "if (is_stale &&", "if (false &&"),
     ("slow-resume-expires", OUTAGES, "session_lifecycle.cc", "return End(session, EndCause::kUnopened);", "return End(session, EndCause::kTimeout);"),
+    ("late-opened-expires", ELSEWHERE, "session.cc", "if (may_resume_again()) return", "if (false) return"),
     ("grant-not-reclaimed", BREAKS, "resumes.cc", "valid->token > 0", "false"),
     ("lost-reentry-stays", BREAKS, "releases.cc", "if (!counted || ", "if (true || "),
     ("undo-has-stale-epoch", STREAM, "sessions.cc", "std::max(made, ended->second.Latest(made))", "made"),

@@ -43,7 +43,10 @@ BootTime Session::ends() const {
     return std::max(last_ping + terms.ttl(), since->at + terms.reconnect_grace());
   }
   if (!terms.has_ttl()) return BootTime::Infinite();
-  return last_ping + std::max(terms.ttl(), terms.reconnect_grace());
+  const absl::Duration span = std::max(terms.ttl(), terms.reconnect_grace());
+  // After `opened`, the client counts that span from its `open`, and needs time for a pong.
+  if (may_resume_again()) return last_ping + (span - span / 10 - SafetyMargin(span));
+  return last_ping + span;
 }
 
 bool Session::BrokeBeforeDataLoss(const Environment& env) const {

@@ -190,7 +190,11 @@ struct Session {
   bool ending() const { return as<session_state::Ending>() != nullptr; }
   // Null while it has a stream.
   const Disconnect* disconnect() const;
-  // When it expires without another ping or resume.
+  // Its resume awaits the store. Its client cannot ping yet, and loses nothing if the resume fails.
+  bool may_resume_again() const {
+    return terms.survives_breaks() && as<session_state::Resuming>() != nullptr;
+  }
+  // When it expires without another ping or resume, or when such a resume is given up.
   BootTime ends() const;
   bool IsReliedOnAt(BootTime now) const { return !holds.empty() && relied_until > now; }
 

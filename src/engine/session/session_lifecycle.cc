@@ -159,10 +159,7 @@ void SessionLifecycle::OnTimer(LocalId id) {
 
 void SessionLifecycle::ReviewConnected(Session& session) {
   if (session.ends() > ctx_.now) return ctx_.sessions.Arm(session);  // it pinged since
-  // Its client cannot ping yet.
-  if (session.terms.survives_breaks() && session.as<session_state::Resuming>() != nullptr) {
-    return End(session, EndCause::kUnopened);
-  }
+  if (session.may_resume_again()) return End(session, EndCause::kUnopened);
   if (session.terms.direct() == nullptr) return End(session, EndCause::kTimeout);
   if (EndIfExited(session)) return;
   // By then the client's own validity had ended; the other half of the margin covers the drift.

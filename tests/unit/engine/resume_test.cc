@@ -197,6 +197,29 @@ TEST_F(ResumeElsewhere, TakesItsHoldsUp) {
   EXPECT_EQ(rig_.OwnerOf("k"), "");
 }
 
+// The client counts the TTL from its `open`, and would lose its locks before the first pong.
+TEST_F(ResumeElsewhere, AResumeThatTakesNearlyTheTtlMustBeRepeated) {
+  TakeElsewhere("k", 6);
+  const auto resume = [&](uint64_t channel, absl::Duration store_delay) {
+    OpenSession open;
+    open.detachable = open.survives_breaks = open.resume = true;
+    open.ttl = absl::Seconds(10);
+    open.session_id = kSession;
+    open.earlier_epoch = 6;
+    open.epoch = OfferedEpoch(6, static_cast<uint32_t>(channel));
+    open.known = {Known("k")};
+    rig_.HoldUp();
+    rig_.OpenAs(channel, std::move(open));
+    rig_.Pass(store_delay);
+    rig_.LetGo();
+    return rig_.Find<SessionOpened>(channel);
+  };
+  EXPECT_FALSE(resume(1, absl::Milliseconds(9700)).has_value());
+  EXPECT_TRUE(rig_.Find<EndStream>(1).has_value());
+  EXPECT_EQ(rig_.OwnerOf("k"), kAlice);
+  EXPECT_EQ(resume(2, absl::Seconds(8)).value_or(SessionOpened()).kept.size(), 1);
+}
+
 TEST_F(ResumeElsewhere, AnUnansweredCommandFindsWhatItGot) {
   TakeElsewhere("k", 6, "ac1");
   TakeUp(1, 6, {}, /*sends_again=*/false);
