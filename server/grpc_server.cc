@@ -17,12 +17,14 @@
 #include "server/net/tls_credentials.h"
 #include "server/process/open_files.h"
 #include "server/process/repeater.h"
+#include "server/rpc/server_call.h"
 #include "server/standard/health_service.h"
 #include "server/standard/reflection_service.h"
 
 namespace holdfast::server {
 namespace {
 
+constexpr absl::Duration kLongestCompletionLag = absl::Seconds(5);
 // 4,096 commands with notes of 1 KiB.
 constexpr int kMaxReceiveBytes = 8 << 20;
 // Clients keep idle connections alive at their own pace, down to this.
@@ -74,6 +76,8 @@ class Serving final : public GrpcServer {
     health_->EndWatches();
     const Repeater cut(2 * limit, [this] { CutClients(); });
     server_->Shutdown(gpr_time_from_millis(Millis(limit), GPR_TIMESPAN));
+    // gRPC has waited for the connections, but the completion thread may lag behind.
+    OpenCall::AwaitNone(kLongestCompletionLag);
   }
 
  private:

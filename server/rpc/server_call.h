@@ -15,15 +15,42 @@
 #include <grpcpp/support/byte_buffer.h>
 
 #include <atomic>
+#include <condition_variable>
 #include <memory>
+#include <mutex>
 #include <utility>
 
+#include "absl/time/time.h"
 #include "server/access/credentials.h"
 #include "src/base/grpc_queue.h"
 
 namespace holdfast::server {
 
 class ServerCall;
+
+// Counts the calls that are open or awaited. Each may still start an operation on the completion
+// queue, and gRPC aborts the process if that queue has been shut down.
+class OpenCall {
+ public:
+  OpenCall() { count_.fetch_add(1, std::memory_order_relaxed); }
+  ~OpenCall() {
+    if (count_.fetch_sub(1, std::memory_order_release) > 1) return;
+    const std::lock_guard<std::mutex> lock(mutex_);
+    none_open_.notify_all();
+  }
+  OpenCall(const OpenCall&) = delete;
+  OpenCall& operator=(const OpenCall&) = delete;
+
+  static void AwaitNone(absl::Duration limit) {
+    std::unique_lock<std::mutex> lock(mutex_);
+    none_open_.wait_for(lock, absl::ToChronoMilliseconds(limit), [] { return count_ == 0; });
+  }
+
+ private:
+  static inline std::atomic<int> count_ = 0;
+  static inline std::mutex mutex_;
+  static inline std::condition_variable none_open_;
+};
 
 // gRPC's part of a call, whose request has come in.
 template <typename Stream>
@@ -34,6 +61,7 @@ struct ArrivedCall {
     ServerCall* call = nullptr;
   };
 
+  OpenCall open;
   grpc::ServerContext context;
   End end;
   grpc::ByteBuffer request;  // not of a stream in both directions

@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """SIGTERM: the daemon takes no new work, lets holders finish, and goes."""
 
+import os
 import signal
+import threading
 
+import grpc
 import pytest
 
 from support.cli import holdfast
@@ -20,6 +23,24 @@ def test_an_idle_daemon_goes_at_once_with_exit_code_0(daemon):
     daemon.program.signal(signal.SIGTERM)
     assert daemon.program.wait(5) == 0
     assert boot_now() - asked < 2
+
+
+def test_streams_that_break_at_the_signal_do_not_abort_the_daemon(folder):
+    """On one core, gRPC's shutdown usually ends before the daemon has handled the ends of all these streams."""
+    for _ in range(4):
+        with Daemon(f"memory:{folder}/state") as daemon:
+            closed = threading.Event()
+            with grpc.insecure_channel(daemon.address) as channel:
+                open_stream = channel.stream_stream("/holdfast.v1.LockService/Session")
+                streams = [open_stream(iter(closed.wait, True)) for _ in range(400)]
+                channel.unary_unary("/grpc.health.v1.Health/Check")(b"", timeout=TIMEOUT)
+                daemon.program.stop()
+            closed.set()
+            for thread in os.listdir(f"/proc/{daemon.program.pid}/task"):
+                os.sched_setaffinity(int(thread), {min(os.sched_getaffinity(0))})
+            daemon.program.signal(signal.SIGTERM)
+            daemon.program.go_on()
+            assert daemon.program.wait() == 0, f"with {len(streams)} broken streams"
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
