@@ -15,6 +15,7 @@
 #include "server/net/connection_acceptor.h"
 #include "server/net/known_socket.h"
 #include "server/net/tls_credentials.h"
+#include "server/process/log.h"
 #include "server/process/open_files.h"
 #include "server/process/repeater.h"
 #include "server/rpc/server_call.h"
@@ -77,7 +78,7 @@ class Serving final : public GrpcServer {
     const Repeater cut(2 * limit, [this] { CutClients(); });
     server_->Shutdown(gpr_time_from_millis(Millis(limit), GPR_TIMESPAN));
     // gRPC has waited for the connections, but the completion thread may lag behind.
-    OpenCall::AwaitNone(kLongestCompletionLag);
+    if (!OpenCall::AwaitNone(kLongestCompletionLag)) LogWarn("stopping with open gRPC calls");
   }
 
  private:

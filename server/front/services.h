@@ -19,6 +19,6 @@ std::unique_ptr<Service> MakeAdminService(const Front& front);
 // Serves one call of AdminService.Diagnose.
 void StartDiagnose(const Front& front, std::unique_ptr<UnaryTransport> call);
 // The same for AdminService.ListDaemons.
-void StartListDaemons(const Front& front, std::unique_ptr<UnaryTransport> call);
+void StartListDaemons(const Front& front, std::unique_ptr<UnaryTransport> transport);
 
 }  // namespace holdfast::server

@@ -41,9 +41,10 @@ class OpenCall {
   OpenCall(const OpenCall&) = delete;
   OpenCall& operator=(const OpenCall&) = delete;
 
-  static void AwaitNone(absl::Duration limit) {
+  // False if calls are still open at the limit.
+  static bool AwaitNone(absl::Duration limit) {
     std::unique_lock<std::mutex> lock(mutex_);
-    none_open_.wait_for(lock, absl::ToChronoMilliseconds(limit), [] { return count_ == 0; });
+    return none_open_.wait_for(lock, absl::ToChronoMilliseconds(limit), [] { return count_ == 0; });
   }
 
  private:

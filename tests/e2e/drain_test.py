@@ -11,6 +11,7 @@ import pytest
 from support.cli import holdfast
 from support.daemon import Daemon
 from support.raw_session import RawSession
+from support.redis_server import RedisServer
 from support.requests import Refused, seconds
 from support.unary_client import UnaryClient
 from support.waiting import TIMEOUT, boot_now, stays
@@ -41,6 +42,18 @@ def test_streams_that_break_at_the_signal_do_not_abort_the_daemon(folder):
             daemon.program.signal(signal.SIGTERM)
             daemon.program.go_on()
             assert daemon.program.wait() == 0, f"with {len(streams)} broken streams"
+
+
+def test_a_listing_that_awaits_a_silent_store_does_not_hold_up_the_shutdown(folder):
+    with RedisServer(folder) as redis, Daemon(redis.url, "--no-grace") as daemon, grpc.insecure_channel(daemon.address) as channel:
+        redis.stop()
+        listing = channel.unary_unary("/holdfast.v1.AdminService/ListDaemons").future(b"")
+        channel.unary_unary("/grpc.health.v1.Health/Check")(b"", timeout=TIMEOUT)
+        daemon.program.signal(signal.SIGTERM)
+        assert daemon.program.wait() == 0
+        redis.go_on()
+        daemon.log.wait_end()
+        assert listing.exception(TIMEOUT) and "open gRPC calls" not in daemon.log.text()
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
