@@ -42,7 +42,7 @@ enum class EndCause {
   kDropped,     // the client's side cancelled the stream or closed its connection
   kSilent,      // the stream broke in any other way
   kTimeout,     // Session::ends and Session::relied_until have passed
-  kUnopened,    // the same, while the resume of a session that survives breaks awaits the store
+  kUnopened,    // the same, while the resume of a detachable session awaits the store
   kExited,      // the process of a direct client has ended
   kDrained,     // the daemon shuts down, and the session can move
   kSuperseded,  // the client resumes here with a secret from another daemon

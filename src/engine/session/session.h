@@ -192,7 +192,7 @@ struct Session {
   const Disconnect* disconnect() const;
   // Its resume awaits the store. Its client cannot ping yet, and loses nothing if the resume fails.
   bool may_resume_again() const {
-    return terms.survives_breaks() && as<session_state::Resuming>() != nullptr;
+    return terms.detachable() && as<session_state::Resuming>() != nullptr;
   }
   // When it expires without another ping or resume, or when such a resume is given up.
   BootTime ends() const;

@@ -200,9 +200,10 @@ TEST_F(ResumeElsewhere, TakesItsHoldsUp) {
 // The client counts the TTL from its `open`, and would lose its locks before the first pong.
 TEST_F(ResumeElsewhere, AResumeThatTakesNearlyTheTtlMustBeRepeated) {
   TakeElsewhere("k", 6);
-  const auto resume = [&](uint64_t channel, absl::Duration store_delay) {
+  const auto resume = [&](uint64_t channel, absl::Duration store_delay, bool survives_breaks) {
     OpenSession open;
-    open.detachable = open.survives_breaks = open.resume = true;
+    open.detachable = open.resume = true;
+    open.survives_breaks = survives_breaks;
     open.ttl = absl::Seconds(10);
     open.session_id = kSession;
     open.earlier_epoch = 6;
@@ -214,10 +215,13 @@ TEST_F(ResumeElsewhere, AResumeThatTakesNearlyTheTtlMustBeRepeated) {
     rig_.LetGo();
     return rig_.Find<SessionOpened>(channel);
   };
-  EXPECT_FALSE(resume(1, absl::Milliseconds(9700)).has_value());
-  EXPECT_TRUE(rig_.Find<EndStream>(1).has_value());
-  EXPECT_EQ(rig_.OwnerOf("k"), kAlice);
-  EXPECT_EQ(resume(2, absl::Seconds(8)).value_or(SessionOpened()).kept.size(), 1);
+  for (const uint64_t channel : {1U, 2U}) {
+    EXPECT_FALSE(resume(channel, absl::Milliseconds(9700), channel == 1).has_value());
+    EXPECT_EQ(ReasonOf(rig_.Find<EndStream>(channel).value_or(EndStream()).status),
+              Reason::kStoreUnreachable);
+    EXPECT_EQ(rig_.OwnerOf("k"), kAlice);
+  }
+  EXPECT_EQ(resume(3, absl::Seconds(8), true).value_or(SessionOpened()).kept.size(), 1);
 }
 
 TEST_F(ResumeElsewhere, AnUnansweredCommandFindsWhatItGot) {
