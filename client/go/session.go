@@ -31,6 +31,7 @@ const (
 var (
 	errSessionExpired = fmt.Errorf("%w: no heartbeat was confirmed within the session's TTL", ErrUnavailable)
 	errDraining       = fmt.Errorf("%w: the daemon is shutting down", ErrUnavailable)
+	errLateResume     = fmt.Errorf("%w: the response to a resume came too late", ErrUnavailable)
 )
 
 // session is the protocol state of one session. It does no I/O: a transport feeds it.
@@ -227,6 +228,9 @@ func (s *session) receive(response *pb.SessionResponse) error {
 	for _, event := range response.GetEvents() {
 		switch e := event.GetEvent().(type) {
 		case *pb.SessionEvent_Opened:
+			if s.validity.ResumeIsLate(s.openSent, now) {
+				return errLateResume
+			}
 			s.openedLocked(e.Opened, now)
 		case *pb.SessionEvent_Reply:
 			if e.Reply.GetError().GetReason() == pb.ErrorReason_ERROR_REASON_DRAINING {

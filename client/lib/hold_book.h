@@ -51,6 +51,7 @@ class HoldBook {
   // The session was taken up again by an `open` that was sent at `sent`: with `kept` it is as if
   // they had been granted anew.
   void OnResumed(BootTime sent, const v1::SessionOpened& opened, BootTime now);
+  bool IsResumeLate(BootTime sent, BootTime now) const { return session_.IsResumeLate(sent, now); }
   // After `detached` or the break of a direct connection, only their leases limit the holds.
   void ExtendToLeases(BootTime now);
   // The session is over: all is lost. `told`: the daemon ended it.

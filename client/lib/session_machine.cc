@@ -371,6 +371,7 @@ void SessionMachine::OnEvent(v1::SessionEvent& event, BootTime now) {
 }
 
 void SessionMachine::OnOpened(v1::SessionOpened& opened, BootTime now) {
+  if (has_opened() && holds_->IsResumeLate(stream_.open_sent, now)) return Leave(now);
   state_ = State::kOpen;
   stream_.impaired = false;
   selector_.OnOpened(opened.daemon_id());

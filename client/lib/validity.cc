@@ -60,6 +60,11 @@ void SessionValidity::OnResumed(BootTime sent) {
   if (ttl_ > absl::ZeroDuration()) until_ = sent + (ttl_ - margin_);
 }
 
+bool SessionValidity::IsResumeLate(BootTime sent, BootTime now) const {
+  const absl::Duration span = ttl_ - margin_;
+  return ttl_ > absl::ZeroDuration() && sent + span < until_ && now - sent >= span - span / 10;
+}
+
 absl::Duration PingInterval(absl::Duration ttl, std::optional<absl::Duration> shortest_lease,
                             std::optional<absl::Duration> valid_for) {
   absl::Duration span = ttl > absl::ZeroDuration() ? ttl : absl::InfiniteDuration();

@@ -86,6 +86,8 @@ class SessionValidity {
   void ExtendToLeases(BootTime last_hold);
   // A resume was accepted. Its daemon enforces the ttl again, so this can move until() back.
   void OnResumed(BootTime sent);
+  // Whether OnResumed would move until() back and leave too little time for a pong.
+  bool IsResumeLate(BootTime sent, BootTime now) const;
   // Applies to later pongs and resumes.
   void SetSpan(absl::Duration ttl, absl::Duration safety_margin) {
     ttl_ = ttl;

@@ -129,6 +129,23 @@ def test_twelve_seconds_without_a_daemon_lose_nothing_on_a_direct_connection(con
     assert "tokens" in waiter.result(20)
 
 
+@pytest.mark.parametrize("delay", [4.7, 5.5], ids=["just within the TTL", "after the TTL"])
+def test_a_resume_that_is_accepted_late_is_repeated(connect, fake, delay):
+    """A daemon with socket activation reads the resume only when it has started."""
+    daemon = fake()
+    client = connect(daemon.address, ttl_ms=5000)
+    client.call("acquire", "k")
+    daemon.ignores = {"open"}
+    daemon.stream_of("k").say(detached={})
+    until(lambda: daemon.resumes, TIMEOUT, "the session resumes")
+    late = daemon.resumes[0]
+    time.sleep(delay)
+    daemon.ignores = set()
+    daemon.accept(late)
+    until(lambda: daemon.resumes[-1].pongs, TIMEOUT, "a resume is confirmed")
+    assert held(client, "k") and not late.commands("ping")
+
+
 @pytest.mark.parametrize("fault", ["a cut behind a relay", "a frozen direct daemon"])
 @pytest.mark.rows("from another host")
 def test_only_the_break_of_a_direct_connection_outlasts_the_ttl(connect, daemon, proxy, folder, fault):

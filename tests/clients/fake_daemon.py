@@ -95,6 +95,9 @@ class FakeDaemon(lock_pb2_grpc.LockServiceServicer):  # type: ignore[misc]
     def report(self, call: Call, status: str) -> None:
         call.say(health={"status": f"HEALTH_STATUS_{status}", "daemon_id": self.id})
 
+    def accept(self, call: Call) -> None:
+        call.say(opened=self._opened(call.open))
+
     def Session(self, requests: Iterator[Any], context: Any) -> Iterator[Any]:
         call = self._begin("Session", context)
 
@@ -157,7 +160,7 @@ class FakeDaemon(lock_pb2_grpc.LockServiceServicer):  # type: ignore[misc]
         if "open" in self.ignores:
             return
         if request.HasField("open"):
-            call.say(opened=self._opened(request.open))
+            self.accept(call)
         for command in request.commands:
             self._run(call, command)
         if request.close and "close" not in self.ignores:

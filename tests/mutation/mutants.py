@@ -56,6 +56,7 @@ MUTANTS = [
     ("stalled-takeover-is-loss", OUTAGES, "resumes.cc", "if (is_stale &&", "if (false &&"),
     ("slow-resume-expires", OUTAGES, "session_lifecycle.cc", "return End(session, EndCause::kUnopened);", "return End(session, EndCause::kTimeout);"),
     ("late-opened-expires", ELSEWHERE, "session.cc", "if (may_resume_again()) return", "if (false) return"),
+    ("late-opened-accepted", OUTAGES, "session_machine.cc", "has_opened() && holds_->IsResumeLate(", "false && holds_->IsResumeLate("),
     ("grant-not-reclaimed", BREAKS, "resumes.cc", "valid->token > 0", "false"),
     ("lost-reentry-stays", BREAKS, "releases.cc", "if (!counted || ", "if (true || "),
     ("undo-has-stale-epoch", STREAM, "sessions.cc", "std::max(made, ended->second.Latest(made))", "made"),

@@ -9,7 +9,8 @@
 //  * A client's proxies send GOAWAY and refuse new connections, but go on serving.
 //  * All daemons lose the store for under 15 s. No client may move, or keep dialing.
 //  * All daemons are down for under 13 s in a planned restart, while clients release or close.
-//  * The same for one daemon, while the store is silent for all.
+//  * The same, but their successors accept connections long before they read from them.
+//  * One daemon has a planned restart while the store is silent for all.
 //  * A client's daemon freezes until the client has left.
 //  * A client closes its session without releasing first.
 //
@@ -52,6 +53,7 @@ class Outages {
   void ShutDownProxies();
   void LoseTheStore();
   void RestartAll();
+  void RestartBehindABacklog();
   void RestartWithoutStore();
   void FreezeOne();
   void CloseASession();
@@ -170,6 +172,18 @@ void Outages::RestartAll() {
   s_.RunFor(time);
 }
 
+// As with socket activation.
+void Outages::RestartBehindABacklog() {
+  s_.checker.Count("restarts behind a backlog");
+  for (size_t address = 0; address < s_.fleet.size(); ++address) Restart(address, kSecond);
+  s_.RunFor(kSecond);
+  const Nanos time = Under(12 * kSecond);
+  for (const auto& client : s_.session_clients) {
+    for (size_t address = 0; address < s_.fleet.size(); ++address) client->link(address).Hold(time);
+  }
+  s_.RunFor(time);
+}
+
 void Outages::RestartWithoutStore() {
   const Nanos time = Under(12 * kSecond);
   world_.Note("the store is silent for ms ", time / kMillisecond);
@@ -237,11 +251,11 @@ void Outages::Run() {
   for (int64_t episodes = world_.Between(1, 3); episodes > 0 && s_.ok(); --episodes) {
     s_.RunFor(kRecoveryTime - kDeliveryTime + world_.Millis(0, 10'000));
     using Episode = void (Outages::*)();
-    (this->*world_.OneOf<Episode>({&Outages::SilenceAClient, &Outages::SpareOneDaemon,
-                                   &Outages::SpareOneDaemon, &Outages::RestartOnASlowStore,
-                                   &Outages::ShutDownProxies, &Outages::LoseTheStore,
-                                   &Outages::RestartAll, &Outages::RestartWithoutStore,
-                                   &Outages::FreezeOne, &Outages::CloseASession}))();
+    (this->*world_.OneOf<Episode>(
+                {&Outages::SilenceAClient, &Outages::SpareOneDaemon, &Outages::SpareOneDaemon,
+                 &Outages::RestartOnASlowStore, &Outages::ShutDownProxies, &Outages::LoseTheStore,
+                 &Outages::RestartAll, &Outages::RestartBehindABacklog,
+                 &Outages::RestartWithoutStore, &Outages::FreezeOne, &Outages::CloseASession}))();
     const std::vector<Hold> released = s_.checker.TakeHoldsLetGo();
     s_.RunFor(kDeliveryTime);
     for (const Hold& hold : released) {

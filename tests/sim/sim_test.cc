@@ -124,7 +124,8 @@ TEST(Search, Outages) {
   Explore(RunOutages, 25,
           {"short silences", "episodes with one healthy daemon", "rolling restarts on a slow store",
            "proxies that shut down", "outages of the store", "restarts of all daemons",
-           "long freezes of all daemons", "holds kept by a resume", "sessions closed", "releases"});
+           "restarts behind a backlog", "long freezes of all daemons", "holds kept by a resume",
+           "sessions closed", "releases"});
 }
 
 TEST(Search, Balancing) {

@@ -394,6 +394,9 @@ export class Session implements LockSession {
   }
 
   #onOpened(opened: wire.Opened, stream: Stream, at: number): void {
+    if (this.#validity?.isResumeLate(this.#openSent, at)) {
+      return this.#disconnect(new UnavailableError('the response to a resume came too late'));
+    }
     const sent = (this.#heartbeats.lastSent = this.#openSent);
     const resumed = this.opened !== undefined;
     const {ttlMs, graceMs, direct} = (this.#settings = grantedSettings(this.#options, opened, resumed));

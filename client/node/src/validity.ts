@@ -85,6 +85,11 @@ export class SessionValidity {
   extend(until: number, at: number): void {
     if (at < this.until) this.until = Math.max(this.until, until);
   }
+
+  /** Whether accepting a resume would end the session earlier, and leave too little time for a pong. */
+  isResumeLate(sent: number, at: number): boolean {
+    return sent + this.#span < this.until && at - sent >= 0.9 * this.#span;
+  }
 }
 
 export function pingInterval(ttl: number, shortestLease = Infinity, validFor = Infinity): number {

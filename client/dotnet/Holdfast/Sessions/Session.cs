@@ -37,6 +37,7 @@ internal sealed partial class Session
 
     private const int MaxUnansweredPings = 64;
     private static readonly Error Draining = Error.Unavailable("the daemon or a proxy is shutting down");
+    private static readonly Error LateResume = Error.Unavailable("the response to a resume came too late");
     private static readonly Error Expired = Error.Unavailable("no heartbeat was confirmed within the session's TTL");
     private static readonly Error NoDaemon = Error.Unavailable("the connection ended or is silent, and no daemon has resumed the session");
     private static readonly TimeSpan CloseTimeout = TimeSpan.FromSeconds(1), QuickMove = TimeSpan.FromSeconds(2);

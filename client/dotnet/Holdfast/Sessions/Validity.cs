@@ -67,6 +67,9 @@ internal sealed class SessionValidity(TimeSpan opened, TimeSpan ttl, TimeSpan gr
 
     public void Extend(TimeSpan until) => Until = Max(Until, until);
 
+    /// <summary>Whether accepting a resume would end the session earlier, and leave too little time for a pong.</summary>
+    public bool IsResumeLate(TimeSpan sent, TimeSpan now) => Until < Never && sent + _span < Until && now - sent >= 0.9 * _span;
+
     /// <summary>Lets two pings fail, and shrinks while the last pong shows a late renewal.</summary>
     public static TimeSpan PingInterval(TimeSpan ttl, TimeSpan shortestLease, TimeSpan validFor) =>
         Max(Min(ttl / 3, shortestLease / (validFor < shortestLease / 2 ? 10 : 3)), TimeSpan.FromMilliseconds(20));

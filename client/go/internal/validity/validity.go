@@ -132,6 +132,12 @@ func (s *Session) Pong(sent, now time.Duration) {
 	}
 }
 
+// ResumeIsLate reports whether accepting a resume that left at sent would end the session earlier,
+// and leave too little time for a pong. It is false for a nil Session.
+func (s *Session) ResumeIsLate(sent, now time.Duration) bool {
+	return s.Until() != Never && sent+s.span < s.until && now-sent >= s.span-s.span/10
+}
+
 // Extend keeps a session without a stream valid until the lease of one of its holds ends.
 func (s *Session) Extend(leaseEnd time.Duration) { s.until = max(s.until, leaseEnd) }
 

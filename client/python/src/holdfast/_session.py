@@ -409,6 +409,8 @@ class Session:
             self.retired = True
 
     def _opened(self, opened: SessionOpened, now: float) -> None:
+        if self.validity.is_resume_late(self._open_sent, now):
+            raise UnavailableError("the response to a resume came too late")
         sent = self._last_ping = self._open_sent
         self.terms = Terms.granted(self.config, opened, resumed=bool(self.opened))
         self.validity.open(sent, self.terms.ttl, self.terms.grace, seconds(opened.safety_margin))

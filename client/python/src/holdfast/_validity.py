@@ -89,6 +89,10 @@ class SessionValidity:
         self._span = max(ttl, grace) - margin if ttl else math.inf
         self.until = sent + self._span
 
+    def is_resume_late(self, sent: float, now: float) -> bool:
+        """Whether `open` would make it end earlier, and leave too little time for a pong."""
+        return sent + self._span < self.until and now - sent >= 0.9 * self._span
+
     def extend(self, now: float, until: float) -> None:
         if now < self.until:
             self.until = max(self.until, until)

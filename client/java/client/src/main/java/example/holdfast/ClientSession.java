@@ -368,6 +368,9 @@ final class ClientSession {
     long now = advance();
     for (SessionEvent event : response.getEventsList()) {
       if (event.hasOpened()) {
+        if (!ended && isResuming() && validity.isResumeLate(openSent, now)) {
+          return false;
+        }
         onOpened(event.getOpened(), now);
       } else if (stream != null && event.hasHealth()) {
         stream.impaired = event.getHealth().getStatus() == HealthStatus.HEALTH_STATUS_IMPAIRED;
@@ -427,7 +430,7 @@ final class ClientSession {
     return holds.all().isEmpty() && calls.isEmpty();
   }
 
-  private boolean isResuming() {
+  synchronized boolean isResuming() {
     return opened != null && stream == null;
   }
 

@@ -27,6 +27,11 @@ final class SessionValidity {
     until = Math.max(until, lastLeaseEnd);
   }
 
+  /** Whether accepting a resume would end the session earlier, and leave too little time for a pong. */
+  boolean isResumeLate(long sent, long now) {
+    return until - sent > span && now - sent >= span - span / 10;
+  }
+
   long until() {
     return until;
   }

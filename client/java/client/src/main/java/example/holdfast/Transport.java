@@ -249,7 +249,7 @@ final class Transport implements ClientSession.Listener {
         onTickDue();
       }
       if (!stays) {
-        fail("shutting down");
+        fail(session.isResuming() ? "the response to a resume came too late" : "shutting down");
       }
     }
 
