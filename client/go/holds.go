@@ -255,6 +255,10 @@ func (t *holdTable) resumed(sent, now time.Duration, opened *pb.SessionOpened) {
 			h.validity.Regrant(sent, now, kept)
 		}
 	}
+	t.loseListed(opened)
+}
+
+func (t *holdTable) loseListed(opened *pb.SessionOpened) {
 	for _, lost := range opened.GetLost() {
 		t.lose(t.byID[lost.GetHoldId()], lossReason(lost.GetReason()), "")
 	}

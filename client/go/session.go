@@ -229,6 +229,7 @@ func (s *session) receive(response *pb.SessionResponse) error {
 		switch e := event.GetEvent().(type) {
 		case *pb.SessionEvent_Opened:
 			if s.validity.ResumeIsLate(s.openSent, now) {
+				s.holds.loseListed(e.Opened)
 				return errLateResume
 			}
 			s.openedLocked(e.Opened, now)

@@ -315,7 +315,8 @@ func (t *transport) ended(st *stream, cut bool, err error) {
 		return
 	}
 	// Only that daemon watches this process, and has kept its holds through a stall.
-	again := isRPC && s.direct()
+	// One that accepted a resume late has the holds already.
+	again := isRPC && s.direct() || errors.Is(err, errLateResume)
 	wasOnline, resumable := s.disconnected(cut)
 	worked := wasOnline && (time.Since(st.openedAt) > stableAge || st.messages >= stableMessages)
 	switch {

@@ -63,10 +63,10 @@ void DaemonSelector::OnEnded(bool worked, bool same_address, BootTime now) {
   next_dial_ = worked ? now : now + dial_backoff_.Next(std::min(dial_timeout_, Backoff::kLongest));
 }
 
-void DaemonSelector::Drop(bool worked, BootTime now) {
+void DaemonSelector::Drop(bool worked, BootTime now, bool same_address) {
   if (current() == 0) return;
   effects_.emplace_back(DropStream{current()});
-  OnEnded(worked, /*same_address=*/false, now);
+  OnEnded(worked, same_address, now);
 }
 
 absl::Duration DaemonSelector::ResumeTimeout(absl::Duration time_left,

@@ -65,7 +65,7 @@ class DaemonSelector {
   // candidate.
   void OnEnded(bool worked, bool same_address, BootTime now);
   // Resets all streams.
-  void Drop(bool worked, BootTime now);
+  void Drop(bool worked, BootTime now, bool same_address = false);
   // For how long its resume may go without a message. `open_timeout` applies to an old daemon,
   // which sends none before `opened`.
   absl::Duration ResumeTimeout(absl::Duration time_left, absl::Duration open_timeout) const;

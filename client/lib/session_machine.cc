@@ -371,7 +371,10 @@ void SessionMachine::OnEvent(v1::SessionEvent& event, BootTime now) {
 }
 
 void SessionMachine::OnOpened(v1::SessionOpened& opened, BootTime now) {
-  if (has_opened() && holds_->IsResumeLate(stream_.open_sent, now)) return Leave(now);
+  if (has_opened() && holds_->IsResumeLate(stream_.open_sent, now)) {
+    for (const v1::Lost& lost : opened.lost()) holds_->OnLost(lost.hold_id(), lost.reason());
+    return selector_.Drop(BecomeAway(now), now, /*same_address=*/true);
+  }
   state_ = State::kOpen;
   stream_.impaired = false;
   selector_.OnOpened(opened.daemon_id());

@@ -132,18 +132,22 @@ def test_twelve_seconds_without_a_daemon_lose_nothing_on_a_direct_connection(con
 @pytest.mark.parametrize("delay", [4.7, 5.5], ids=["just within the TTL", "after the TTL"])
 def test_a_resume_that_is_accepted_late_is_repeated(connect, fake, delay):
     """A daemon with socket activation reads the resume only when it has started."""
-    daemon = fake()
-    client = connect(daemon.address, ttl_ms=5000)
+    daemons = fake(), fake()
+    client = connect(*(daemon.address for daemon in daemons), ttl_ms=5000)
     client.call("acquire", "k")
-    daemon.ignores = {"open"}
-    daemon.stream_of("k").say(detached={})
-    until(lambda: daemon.resumes, TIMEOUT, "the session resumes")
-    late = daemon.resumes[0]
+    client.call("acquire", "forced")
+    for daemon in daemons:
+        daemon.ignores = {"open"}
+    next(daemon for daemon in daemons if daemon.called("Session")).stream_of("k").say(detached={})
+    until(lambda: any(daemon.resumes for daemon in daemons), TIMEOUT, "the session resumes")
+    slow, other = daemons if daemons[0].resumes else reversed(daemons)
+    late = slow.resumes[0]
     time.sleep(delay)
-    daemon.ignores = set()
-    daemon.accept(late)
-    until(lambda: daemon.resumes[-1].pongs, TIMEOUT, "a resume is confirmed")
-    assert held(client, "k") and not late.commands("ping")
+    slow.ignores = set()
+    slow.accept(late, lost=[{"hold_id": "forced", "reason": "LOSS_REASON_FORCED"}])
+    until(lambda: slow.resumes[-1].pongs, TIMEOUT, "a resume is confirmed")
+    assert held(client, "k") and not late.commands("ping") and not other.resumes
+    assert client.call("await_loss", "forced")["reason"] == "FORCED"
 
 
 @pytest.mark.parametrize("fault", ["a cut behind a relay", "a frozen direct daemon"])

@@ -95,8 +95,8 @@ class FakeDaemon(lock_pb2_grpc.LockServiceServicer):  # type: ignore[misc]
     def report(self, call: Call, status: str) -> None:
         call.say(health={"status": f"HEALTH_STATUS_{status}", "daemon_id": self.id})
 
-    def accept(self, call: Call) -> None:
-        call.say(opened=self._opened(call.open))
+    def accept(self, call: Call, **fields: Any) -> None:
+        call.say(opened=self._opened(call.open) | fields)
 
     def Session(self, requests: Iterator[Any], context: Any) -> Iterator[Any]:
         call = self._begin("Session", context)

@@ -395,7 +395,8 @@ export class Session implements LockSession {
 
   #onOpened(opened: wire.Opened, stream: Stream, at: number): void {
     if (this.#validity?.isResumeLate(this.#openSent, at)) {
-      return this.#disconnect(new UnavailableError('the response to a resume came too late'));
+      for (const lost of opened.lost) this.#onLost(lost);
+      return this.#disconnect(new UnavailableError('the response to a resume came too late'), true);
     }
     const sent = (this.#heartbeats.lastSent = this.#openSent);
     const resumed = this.opened !== undefined;

@@ -127,11 +127,7 @@ internal sealed partial class Session
             if (_impaired && _impairedAt <= _closingSince) _impairedAt = _clock.Active;
             _transport.WakeTimer();
         }
-        if (next.Opened is { } opened && _openSent is { } sent)
-        {
-            if (_validity.IsResumeLate(sent, now)) Leave(LateResume, sameAddress: false, now);
-            else OnOpened(opened, sent, now);
-        }
+        if (next.Opened is { } opened && _openSent is { } sent) OnOpened(opened, sent, now);
         if (!Online) return;
         var refused = next.Reply?.Error?.Reason == ErrorReason.Draining;
         if (refused || next.Draining is not null) OnDraining(now);

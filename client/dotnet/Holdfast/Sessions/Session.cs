@@ -179,6 +179,12 @@ internal sealed partial class Session
 
     private void OnOpened(SessionOpened opened, TimeSpan sent, TimeSpan now)
     {
+        if (_validity.IsResumeLate(sent, now))
+        {
+            foreach (var lost in opened.Lost) _holds.Lose(lost);
+            Leave(LateResume, sameAddress: true, now);
+            return;
+        }
         var resumed = _unconfirmed = Established;
         _selector.OnOpened(opened.DaemonId, _clock.Active);
         _transport.Prefer(_selector.Current!.Turn);

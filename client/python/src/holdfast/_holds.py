@@ -152,6 +152,9 @@ class HoldTable:
         for kept in opened.kept:
             if (hold := self.by_id.get(kept.hold_id)) and not hold.loss:
                 hold.validity.regrant(sent, now, kept)
+        self.lose_listed(opened)
+
+    def lose_listed(self, opened: SessionOpened) -> None:
         for lost in opened.lost:
             self.lose(self.by_id.get(lost.hold_id), LossReason(lost.reason))
 

@@ -410,6 +410,7 @@ class Session:
 
     def _opened(self, opened: SessionOpened, now: float) -> None:
         if self.validity.is_resume_late(self._open_sent, now):
+            self.holds.lose_listed(opened)
             raise UnavailableError("the response to a resume came too late")
         sent = self._last_ping = self._open_sent
         self.terms = Terms.granted(self.config, opened, resumed=bool(self.opened))

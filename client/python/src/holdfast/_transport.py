@@ -197,7 +197,8 @@ class Transport:
         cut = bool(wire.stream and wire.stream.cut and error is wire.stream.end)
         session.disconnected(cut=cut)
         # Only that daemon watches this process, and has kept its holds through a stall.
-        try_again = cut and was_online and session.terms.direct
+        # One that accepted a resume late has the holds already.
+        try_again = (cut and session.terms.direct) if was_online else current.opened
         self._selector.stream_ended(self._situation(), self._loop.uptime, try_again=try_again)
         if wire.confirmed_close:
             session.end(ClientClosedError("the client was closed"))

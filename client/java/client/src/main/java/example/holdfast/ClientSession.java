@@ -369,6 +369,7 @@ final class ClientSession {
     for (SessionEvent event : response.getEventsList()) {
       if (event.hasOpened()) {
         if (!ended && isResuming() && validity.isResumeLate(openSent, now)) {
+          event.getOpened().getLostList().forEach(holds::onLost);
           return false;
         }
         onOpened(event.getOpened(), now);

@@ -172,7 +172,8 @@ final class Transport implements ClientSession.Listener {
   /** With {@code cut}, the transport failed. */
   private void onBreak(Stream stream, Types.Error error, boolean cut) {
     // A direct daemon comes first: only it watches this process, and has kept its holds through a stall.
-    boolean returns = cut && stream.opened && session.terms().direct();
+    // So does one that accepted a resume late, because it has the holds already.
+    boolean returns = stream.opened && ((cut && session.terms().direct()) || session.isResuming());
     if (!returns) {
       dialer.candidates.avoid(stream.candidate);
     }
