@@ -240,7 +240,7 @@ TEST_P(ServiceTest, NamesAndValuesMayBeAnything) {
 
 TEST_P(ServiceTest, AListHasEachRecordOfItsPrefix) {
   std::vector<std::string> wanted;
-  int answers = 0;
+  std::vector<Kind> results;
   for (int i = 0; i < 600; ++i) {
     const std::string key = absl::StrCat(i % 2 == 0 ? "job:" : "other:", i);
     if (i % 2 == 0) wanted.push_back(key);
@@ -248,9 +248,10 @@ TEST_P(ServiceTest, AListHasEachRecordOfItsPrefix) {
                                .expected = {},
                                .value = absl::StrCat("value of ", key),
                                .keep = absl::Minutes(1)},
-                              [&](const Reply& reply) { answers += reply.kind == Kind::kDone; });
+                              [&](const Reply& reply) { results.push_back(reply.kind); });
   }
-  ASSERT_TRUE(loop_.RunUntil([&] { return answers == 600; }));
+  ASSERT_TRUE(loop_.RunUntil([&] { return results.size() == 600; }));
+  ASSERT_EQ(std::ranges::count(results, Kind::kDone), 600) << client_->why_down;
   std::sort(wanted.begin(), wanted.end());
   EXPECT_EQ(other_->ListAll("job:"), wanted);
   EXPECT_THAT(other_->ListAll(""), SizeIs(600));

@@ -7,6 +7,7 @@
 
 #include "src/store/zookeeper/zookeeper_service.h"
 #include "tests/services/counter.h"
+#include "tests/support/relay.h"
 #include "tests/support/zookeeper_servers.h"
 
 namespace holdfast::testing {
@@ -33,11 +34,13 @@ class ZooKeeperFaults : public ::testing::Test {
     EXPECT_TRUE(servers_->WaitUntilServing());
   }
 
-  std::unique_ptr<ServiceClient> Connect(const std::string& addresses) {
+  std::unique_ptr<ServiceClient> Connect(const std::string& addresses,
+                                         absl::Duration max_lease = {}) {
     const std::string test = ::testing::UnitTest::GetInstance()->current_test_info()->name();
     auto service = MakeZooKeeperService({.url = absl::StrCat("zookeeper://", addresses, "/", test),
                                          .clock = &loop_.clock(),
-                                         .random = [this] { return random_(); }},
+                                         .random = [this] { return random_(); },
+                                         .max_lease = max_lease},
                                         loop_.uv());
     auto client = std::make_unique<ServiceClient>(&loop_, *std::move(service));
     EXPECT_TRUE(client->StartAndWait());
@@ -136,6 +139,29 @@ TEST_F(ZooKeeperFaults, WithoutAMajorityRequestsAreAnsweredUntilItIsBack) {
 }
 
 // What was sent to a server that is stopped lies in its socket, and is read when it goes on.
+// A ping waits for seconds behind the backlog, while a new connection would be served at once.
+TEST_F(ZooKeeperFaults, AConnectionThatWorksThroughABacklogIsKept) {
+  constexpr int kChanges = 100;
+  const int port = FreePort();
+  Relay relay(port, servers_->port(0));
+  const std::unique_ptr<ServiceClient> client =
+      Connect(absl::StrCat("127.0.0.1:", port), kLongMaxLease);
+  relay.Throttle(true);
+  std::vector<Kind> results;
+  for (int i = 0; i < kChanges; ++i) {
+    client->service().Commit({.name = {"default", absl::StrCat("job:", i)},
+                              .expected = {},
+                              .value = "x",
+                              .keep = absl::Minutes(10)},
+                             [&](const Reply& reply) { results.push_back(reply.kind); });
+  }
+  loop_.RunFor(absl::Seconds(5));
+  relay.Throttle(false);
+  ASSERT_TRUE(loop_.RunUntil([&] { return results.size() == kChanges; }));
+  EXPECT_EQ(std::ranges::count(results, Kind::kDone), kChanges);
+  EXPECT_EQ(client->why_down, "");
+}
+
 TEST_F(ZooKeeperFaults, ASilentServerIsLeftAndWhatItHadIsNeverCarriedOut) {
   constexpr int kChanges = 50;
   int total_failed = 0;

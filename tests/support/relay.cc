@@ -44,6 +44,11 @@ void Relay::HoldBack() {
   for (Link& link : links_) link.holding = true;
 }
 
+void Relay::Throttle(bool on) {
+  const std::lock_guard lock(mutex_);
+  for (Link& link : links_) link.throttled = on;
+}
+
 size_t Relay::held() {
   const std::lock_guard lock(mutex_);
   Pump();
@@ -78,6 +83,7 @@ void Relay::Run(const std::stop_token& stop) {
       links_.push_back({accept4(listener_, nullptr, nullptr, SOCK_CLOEXEC), ConnectTo(target_)});
     }
     Pump();
+    Trickle();
     fds.resize(1);
     for (const Link& link : links_) {
       fds.push_back({link.client, POLLIN, 0});
@@ -98,12 +104,24 @@ void Relay::Pump() {
     (link.holding ? link.held : forwarded_) += requests;
     if (!link.holding) {
       SendBytes(link.server, requests);
-      SendBytes(link.client, responses);
+      link.backlog += responses;
+      if (!link.throttled) SendBytes(link.client, std::exchange(link.backlog, ""));
       if (link.client < 0) close(std::exchange(link.server, -1));
     }
     if (link.server < 0) close(link.client);
   }
   std::erase_if(links_, [](const Link& link) { return link.server < 0; });
+}
+
+void Relay::Trickle() {
+  constexpr size_t kPieceBytes = 64;
+  const auto now = std::chrono::steady_clock::now();
+  if (now < next_piece_) return;
+  next_piece_ = now + std::chrono::milliseconds(20);
+  for (Link& link : links_) {
+    SendBytes(link.client, link.backlog.substr(0, kPieceBytes));
+    link.backlog.erase(0, kPieceBytes);
+  }
 }
 
 }  // namespace holdfast::testing

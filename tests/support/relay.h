@@ -5,6 +5,7 @@
 #pragma once
 
 #include <atomic>
+#include <chrono>
 #include <cstdint>
 #include <mutex>
 #include <string>
@@ -32,6 +33,9 @@ class Relay {
   void Freeze() { frozen_ = true; }
   void Thaw() { frozen_ = false; }
 
+  // While it is on, the existing connections deliver responses in small pieces, at about 3 kB/s.
+  void Throttle(bool on);
+
   // Whether the requests that passed so far contain the text.
   bool HasForwarded(const std::string& text);
 
@@ -41,18 +45,23 @@ class Relay {
     int server = -1;
     bool holding = false;
     std::string held = {};
+    bool throttled = false;
+    std::string backlog = {};  // of responses
   };
 
   void Run(const std::stop_token& stop);
   // Passes on or holds all that has arrived. Needs mutex_.
   void Pump();
+  // Sends the next piece of each backlog, if that is due. Needs mutex_.
+  void Trickle();
 
   const int listener_;
   const Endpoint target_;
   std::atomic<bool> frozen_ = false;
   std::mutex mutex_;
-  std::vector<Link> links_;  // guarded by mutex_
-  std::string forwarded_;    // guarded by mutex_
+  std::vector<Link> links_;                           // guarded by mutex_
+  std::string forwarded_;                             // guarded by mutex_
+  std::chrono::steady_clock::time_point next_piece_;  // guarded by mutex_
   std::jthread thread_;
 };
 

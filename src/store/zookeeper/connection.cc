@@ -46,6 +46,7 @@ void Connection::Stop() {
   reconnector_.Stop();
   resolver_.Cancel();
   ping_timer_.Stop();
+  waiting_since_.reset();
   if (session_ != nullptr) std::exchange(session_, nullptr)->End();
 }
 
@@ -67,6 +68,7 @@ void Connection::Open(const std::string& address) {
         absl::StrCat("cannot load the store's password: ", login.status().message()));
   }
   waiting_since_ = options_.clock->Now();
+  responses_seen_ = 0;
   // The C client gives up after two thirds of the session timeout in silence.
   session_ = Session::Make({.server = address,
                             .login = *std::move(login),
@@ -82,12 +84,22 @@ void Connection::OnSessionBegun() {
 // A server responds in order, so this one request times all the others.
 void Connection::Ping() {
   waiting_since_ = options_.clock->Now();
+  responses_seen_ = session_->responses();
   reconnector_.Expect();
   session_->Exists("/", false, [this](const Answer& /*answer*/) {
     waiting_since_.reset();
     ping_timer_.Start(kPingInterval);
   });
   session_->Flush();
+}
+
+// A ping can wait behind many requests. The connection is not silent while they get responses.
+std::optional<BootTime> Connection::WaitingSince() {
+  if (waiting_since_.has_value() && session_->responses() != responses_seen_) {
+    waiting_since_ = options_.clock->Now();
+    responses_seen_ = session_->responses();
+  }
+  return waiting_since_;
 }
 
 void Connection::GiveUp(absl::Duration /*waited*/) {

@@ -61,7 +61,7 @@ class Connection final : private Session::Owner, private Reconnector::Link {
   void OnSessionEnded(const std::string& why) override;
   void OnNodeChanged(const std::string& path) override { owner_->OnNodeChanged(path); }
 
-  std::optional<BootTime> WaitingSince() override { return waiting_since_; }
+  std::optional<BootTime> WaitingSince() override;
   void GiveUp(absl::Duration waited) override;
   std::shared_ptr<void> Probe(size_t turn, std::function<void()> answered) override;
 
@@ -76,6 +76,7 @@ class Connection final : private Session::Owner, private Reconnector::Link {
   UvTimer ping_timer_;
   std::shared_ptr<Session> session_;
   std::optional<BootTime> waiting_since_;
+  uint64_t responses_seen_ = 0;  // at waiting_since_
   std::string server_;
 };
 

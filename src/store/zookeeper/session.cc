@@ -15,13 +15,13 @@ namespace {
 constexpr int kResponsesPerIteration = 256;
 
 struct NodeCall {
-  const Session* session;
+  Session* session;
   OnAnswer on_answer;
 };
 
 // Includes the buffers into which the client writes the transaction's outcome.
 struct TransactionCall {
-  const Session* session;
+  Session* session;
   OnOutcome on_outcome;
   std::vector<zoo_op_result_t> results;
   struct Stat stat = {};
@@ -30,6 +30,7 @@ struct TransactionCall {
 
 void Finish(const void* data, Answer answer) {
   const std::unique_ptr<const NodeCall> call(static_cast<const NodeCall*>(data));
+  call->session->CountResponse();
   if (call->on_answer != nullptr && !call->session->ended()) call->on_answer(std::move(answer));
 }
 
@@ -71,6 +72,7 @@ void OnTransaction(int code, const void* data) {
          call->results[outcome.failed_step].err != code) {
     ++outcome.failed_step;
   }
+  call->session->CountResponse();
   if (call->on_outcome != nullptr && !call->session->ended()) call->on_outcome(std::move(outcome));
 }
 

@@ -119,6 +119,9 @@ class Session final : public std::enable_shared_from_this<Session> {
   void End();
 
   bool ended() const { return owner_ == nullptr; }
+  // How many requests have had their response.
+  uint64_t responses() const { return responses_; }
+  void CountResponse() { ++responses_; }  // for the C client's callbacks
 
  private:
   struct Poll;
@@ -147,6 +150,7 @@ class Session final : public std::enable_shared_from_this<Session> {
   zhandle_t* handle_ = nullptr;
   Poll* poll_ = nullptr;  // freed by its close callback
   UvTimer timer_;
+  uint64_t responses_ = 0;
   bool begun_ = false;
   bool reported_begun_ = false;
   bool has_new_requests_ = false;               // since the last Arm()
