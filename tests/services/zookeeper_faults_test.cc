@@ -138,7 +138,6 @@ TEST_F(ZooKeeperFaults, WithoutAMajorityRequestsAreAnsweredUntilItIsBack) {
   EXPECT_NE(client_->Read("k").now.value, "");
 }
 
-// What was sent to a server that is stopped lies in its socket, and is read when it goes on.
 // A ping waits for seconds behind the backlog, while a new connection would be served at once.
 TEST_F(ZooKeeperFaults, AConnectionThatWorksThroughABacklogIsKept) {
   constexpr int kChanges = 100;
@@ -162,6 +161,7 @@ TEST_F(ZooKeeperFaults, AConnectionThatWorksThroughABacklogIsKept) {
   EXPECT_EQ(client->why_down, "");
 }
 
+// What was sent to a server that is stopped lies in its socket, and is read when it goes on.
 TEST_F(ZooKeeperFaults, ASilentServerIsLeftAndWhatItHadIsNeverCarriedOut) {
   constexpr int kChanges = 50;
   int total_failed = 0;

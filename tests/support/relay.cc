@@ -115,9 +115,9 @@ void Relay::Pump() {
 
 void Relay::Trickle() {
   constexpr size_t kPieceBytes = 64;
-  const auto now = std::chrono::steady_clock::now();
+  const BootTime now = MachineClock().Now();
   if (now < next_piece_) return;
-  next_piece_ = now + std::chrono::milliseconds(20);
+  next_piece_ = now + absl::Milliseconds(20);
   for (Link& link : links_) {
     SendBytes(link.client, link.backlog.substr(0, kPieceBytes));
     link.backlog.erase(0, kPieceBytes);

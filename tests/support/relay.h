@@ -5,13 +5,13 @@
 #pragma once
 
 #include <atomic>
-#include <chrono>
 #include <cstdint>
 #include <mutex>
 #include <string>
 #include <thread>
 #include <vector>
 
+#include "src/base/clock.h"
 #include "tests/support/sockets.h"
 
 namespace holdfast::testing {
@@ -59,9 +59,9 @@ class Relay {
   const Endpoint target_;
   std::atomic<bool> frozen_ = false;
   std::mutex mutex_;
-  std::vector<Link> links_;                           // guarded by mutex_
-  std::string forwarded_;                             // guarded by mutex_
-  std::chrono::steady_clock::time_point next_piece_;  // guarded by mutex_
+  std::vector<Link> links_;  // guarded by mutex_
+  std::string forwarded_;    // guarded by mutex_
+  BootTime next_piece_;      // guarded by mutex_
   std::jthread thread_;
 };
 
