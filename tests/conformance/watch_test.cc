@@ -272,6 +272,10 @@ TEST_P(WatchTest, APrefixOfAnyLengthGetsItsEvents) {
     const HoldRef hold = Hold(key, absl::StrCat("o", size));
     Expect<Granted>(Acquire(hold));
     Expect<Released>(Release(hold));
+    // A Redlock server may not have subscribed yet, and an event that few report comes late.
+    EXPECT_TRUE(loop_.RunUntil([&] {
+      return std::ranges::count(client_->events(), StoreEvent::Kind::kNews, &StoreEvent::kind) >= 2;
+    }));
     EXPECT_EQ(ShortNewsOf(key).size(), 2U) << watch.prefix;
     client_->Submit(UnwatchOp{watch});
   }
