@@ -84,7 +84,8 @@ def make_relocatable(file: Path, rpath: str, build: Build) -> None:
     content = file.read_bytes()
     for prefix in (build.root.resolve(), build.root):  # conda writes the first, and the linker the second
         content = replace_prefix(content, bytes(prefix))
-    if b"/conda/toolchain" in content:
+    # Assertions name the toolchain's headers by relative paths, which are the same in every checkout.
+    if re.search(rb"(?<![\w.])/[\w./-]*/conda/toolchain", content):
         sys.exit(f"{file.name} names a toolchain in another folder. Delete {build.root} and {build.folder}, and try again.")
     file.write_bytes(content)
     subprocess.check_call(["patchelf", "--force-rpath", "--set-rpath", rpath, file])
