@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // What a run measures: each group of figures adds its steps, and every round carries all of them
-// out, a figure and its floor side by side. docs/performance.md says what each figure means.
+// out, a figure and its floor side by side. README.md says what each figure means.
 #pragma once
 
 #include <functional>

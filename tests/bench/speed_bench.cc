@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Measures holdfastd beside what it is made of, in one run: see docs/performance.md. Ends with 0
+// Measures holdfastd beside what it is made of, in one run: see README.md. Ends with 0
 // whatever the figures are, and with 1 if it could not measure them.
 #include <CLI/CLI.hpp>
 #include <cstdio>

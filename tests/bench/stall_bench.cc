@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// How long one client can keep the daemon from another: see docs/performance.md. Ends with 0
+// How long one client can keep the daemon from another: see README.md. Ends with 0
 // whatever the figures are, and with 1 if it could not measure them.
 #include <CLI/CLI.hpp>
 #include <cstdio>
