@@ -27,6 +27,7 @@
 #include "client/lib/sessionless_hold.h"
 #include "client/lib/stop.h"
 #include "src/base/durations.h"
+#include "src/base/status.h"
 
 namespace holdfast::cli {
 namespace {
@@ -359,7 +360,7 @@ int ReleaseSaved(const SavedHold& hold) {
 int Execute(const GlobalOptions& global, const HoldOptions& options) {
   // Without it, `check` and `release` could not recognize this job's lock.
   if (access("/proc/self/fd", F_OK) != 0) {
-    return Report(global).Failure(absl::InvalidArgumentError("hold needs a mounted /proc"));
+    return Report(global).Failure(Fail(Reason::kUnsupported, "", "hold needs a mounted /proc"));
   }
   HoldLog log(options.state_file);  // before the fork, for this command's ancestors
   const absl::StatusOr<int> exit_code =
