@@ -43,6 +43,14 @@ class ClientSocketTest : public ::testing::Test {
     close(daemon_);
   }
 
+  void SetUp() override {
+    uint64_t cookie = 0;
+    socklen_t size = sizeof(cookie);
+    if (getsockopt(daemon_, SOL_SOCKET, SO_COOKIE, &cookie, &size) != 0 && errno == EINVAL) {
+      GTEST_SKIP() << "qemu lacks SO_COOKIE and TCP_INFO";
+    }
+  }
+
   // `answering`: the client hears that it may go on, as it does of its requests. False: the
   // connection was closed.
   bool Send(size_t bytes, bool answering = true) {
