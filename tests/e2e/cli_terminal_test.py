@@ -35,18 +35,33 @@ def test_ctrl_c_ends_the_script_around_it(memory, keyboard):
             assert shell.out.wait_end() == "begun"
 
 
+@pytest.fixture
+def gate(tmp_path):
+    """A named pipe at which a command waits for a line: its path, and our end."""
+    path = tmp_path / "gate"
+    os.mkfifo(path)
+    ours = os.open(path, os.O_RDWR)
+    yield path, ours
+    os.close(ours)
+
+
 @pytest.mark.parametrize("order", ["bg", "kill %1", "kill -HUP %1"])
-def test_a_stopped_command_does_not_keep_the_lock(memory, keyboard, order):
+def test_a_stopped_command_does_not_keep_the_lock(memory, keyboard, gate, order):
     """After Ctrl-Z it goes on in the background, or ends."""
     ours, programs = keyboard
+    gate_path, gate_end = gate
+    # Builtins only: Linux can leave a child stopped if both the stop and `bg` arrive during its fork.
+    command = f"echo begun; read < {gate_path}; echo went on"
     with Daemon(memory) as daemon, UnaryClient(daemon.address) as client:
         with Program(["setsid", "--ctty", "bash", "--norc", "-i"], stdin=programs) as shell:
-            os.write(ours, f"{HOLDFAST} --address={daemon.address} run k -- bash -c 'echo begun; sleep 1; echo went on'\n".encode())
+            os.write(ours, f"{HOLDFAST} --address={daemon.address} run k -- bash -c '{command}'\n".encode())
             shell.out.wait_for("begun")
             os.write(ours, CTRL_Z)
             shell.err.wait_for("stopped; the lock is lost unless")
             os.write(ours, f"{order}\n".encode())
+            if order == "bg":
+                os.write(gate_end, b"\n")
             until(lambda: client.inspect("k").free, 5, "the lock is given back")
-            assert ("went on" in shell.out.text()) == (order == "bg")
             os.write(ours, b"echo still ours\n")  # the shell has kept its terminal
             shell.out.wait_for("still ours")
+            assert ("went on" in shell.out.text()) == (order == "bg")
