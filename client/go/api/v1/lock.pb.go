@@ -39,6 +39,69 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type HoldEvent int32
+
+const (
+	HoldEvent_HOLD_EVENT_UNSPECIFIED HoldEvent = 0
+	// The first response. Start the work.
+	HoldEvent_HOLD_EVENT_GRANTED HoldEvent = 1
+	// Sent every sixth of the lease, and at least every 5 s.
+	HoldEvent_HOLD_EVENT_VALID HoldEvent = 2
+	// The daemon is shutting down. It renews the lock for at most `drain_limit`.
+	HoldEvent_HOLD_EVENT_DRAINING HoldEvent = 3
+	// The last response. Stop the work, and then release, which frees the key before its lease ends.
+	HoldEvent_HOLD_EVENT_LOST HoldEvent = 4
+	// The last response: the lock was released.
+	HoldEvent_HOLD_EVENT_RELEASED HoldEvent = 5
+)
+
+// Enum value maps for HoldEvent.
+var (
+	HoldEvent_name = map[int32]string{
+		0: "HOLD_EVENT_UNSPECIFIED",
+		1: "HOLD_EVENT_GRANTED",
+		2: "HOLD_EVENT_VALID",
+		3: "HOLD_EVENT_DRAINING",
+		4: "HOLD_EVENT_LOST",
+		5: "HOLD_EVENT_RELEASED",
+	}
+	HoldEvent_value = map[string]int32{
+		"HOLD_EVENT_UNSPECIFIED": 0,
+		"HOLD_EVENT_GRANTED":     1,
+		"HOLD_EVENT_VALID":       2,
+		"HOLD_EVENT_DRAINING":    3,
+		"HOLD_EVENT_LOST":        4,
+		"HOLD_EVENT_RELEASED":    5,
+	}
+)
+
+func (x HoldEvent) Enum() *HoldEvent {
+	p := new(HoldEvent)
+	*p = x
+	return p
+}
+
+func (x HoldEvent) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (HoldEvent) Descriptor() protoreflect.EnumDescriptor {
+	return file_holdfast_v1_lock_proto_enumTypes[0].Descriptor()
+}
+
+func (HoldEvent) Type() protoreflect.EnumType {
+	return &file_holdfast_v1_lock_proto_enumTypes[0]
+}
+
+func (x HoldEvent) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use HoldEvent.Descriptor instead.
+func (HoldEvent) EnumDescriptor() ([]byte, []int) {
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{0}
+}
+
 type HistoryEventKind int32
 
 const (
@@ -102,11 +165,11 @@ func (x HistoryEventKind) String() string {
 }
 
 func (HistoryEventKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_holdfast_v1_lock_proto_enumTypes[0].Descriptor()
+	return file_holdfast_v1_lock_proto_enumTypes[1].Descriptor()
 }
 
 func (HistoryEventKind) Type() protoreflect.EnumType {
-	return &file_holdfast_v1_lock_proto_enumTypes[0]
+	return &file_holdfast_v1_lock_proto_enumTypes[1]
 }
 
 func (x HistoryEventKind) Number() protoreflect.EnumNumber {
@@ -115,7 +178,7 @@ func (x HistoryEventKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HistoryEventKind.Descriptor instead.
 func (HistoryEventKind) EnumDescriptor() ([]byte, []int) {
-	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{0}
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{1}
 }
 
 // What happened to a key. A hold has one event when it begins and one when it ends. Reentries and
@@ -172,11 +235,11 @@ func (x WatchEventKind) String() string {
 }
 
 func (WatchEventKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_holdfast_v1_lock_proto_enumTypes[1].Descriptor()
+	return file_holdfast_v1_lock_proto_enumTypes[2].Descriptor()
 }
 
 func (WatchEventKind) Type() protoreflect.EnumType {
-	return &file_holdfast_v1_lock_proto_enumTypes[1]
+	return &file_holdfast_v1_lock_proto_enumTypes[2]
 }
 
 func (x WatchEventKind) Number() protoreflect.EnumNumber {
@@ -185,7 +248,361 @@ func (x WatchEventKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WatchEventKind.Descriptor instead.
 func (WatchEventKind) EnumDescriptor() ([]byte, []int) {
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{2}
+}
+
+// Fields without a comment are as in AcquireRequest.
+type HoldRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty: the daemon's default namespace.
+	Namespace string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// 1 to 512 bytes of UTF-8 without control characters.
+	Key string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	// How long to wait for a busy key; 0 or unset: try once. At most 24 h.
+	Wait *durationpb.Duration `protobuf:"bytes,3,opt,name=wait,proto3" json:"wait,omitempty"`
+	// How long the key stays locked after its last renewal. From 100 ms to the daemon's --max-lease.
+	// Unset: the daemon's --session-lease (30 s).
+	Lease *durationpb.Duration `protobuf:"bytes,4,opt,name=lease,proto3" json:"lease,omitempty"`
+	// The lock is lost after this time despite renewals. 0 is an error, because a stuck client would
+	// keep the lock forever. Unset: the daemon's --default-max-hold, or 3 min if that is 0.
+	MaxHold     *durationpb.Duration `protobuf:"bytes,5,opt,name=max_hold,json=maxHold,proto3" json:"max_hold,omitempty"`
+	MinHold     *durationpb.Duration `protobuf:"bytes,6,opt,name=min_hold,json=minHold,proto3" json:"min_hold,omitempty"`
+	Mode        Mode                 `protobuf:"varint,7,opt,name=mode,proto3,enum=holdfast.v1.Mode" json:"mode,omitempty"`
+	Limit       uint32               `protobuf:"varint,8,opt,name=limit,proto3" json:"limit,omitempty"`
+	Ordering    Ordering             `protobuf:"varint,9,opt,name=ordering,proto3,enum=holdfast.v1.Ordering" json:"ordering,omitempty"`
+	Note        string               `protobuf:"bytes,10,opt,name=note,proto3" json:"note,omitempty"`
+	Traceparent string               `protobuf:"bytes,11,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
+	// The process that does the work: its `pid`, `pid_namespace` and `boot_id`. If it is on the
+	// daemon's host, its end frees the key at once. Unset: a crash blocks the key for up to one lease.
+	// Over a Unix socket, this process must be the one that connects. From another container it also
+	// sets `socket_device` and `socket_inode`. `port` is ignored.
+	Process *ClientProcess `protobuf:"bytes,12,opt,name=process,proto3" json:"process,omitempty"`
+	// Optional: a new random UUID (version 4 or 7) for each lock. While the lock is held, a call that
+	// repeats it gets the same lock at any daemon, with a handle of its own. A release with any of
+	// these handles ends all those calls.
+	CommandId     string `protobuf:"bytes,13,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HoldRequest) Reset() {
+	*x = HoldRequest{}
+	mi := &file_holdfast_v1_lock_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HoldRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HoldRequest) ProtoMessage() {}
+
+func (x *HoldRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_holdfast_v1_lock_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HoldRequest.ProtoReflect.Descriptor instead.
+func (*HoldRequest) Descriptor() ([]byte, []int) {
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *HoldRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *HoldRequest) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *HoldRequest) GetWait() *durationpb.Duration {
+	if x != nil {
+		return x.Wait
+	}
+	return nil
+}
+
+func (x *HoldRequest) GetLease() *durationpb.Duration {
+	if x != nil {
+		return x.Lease
+	}
+	return nil
+}
+
+func (x *HoldRequest) GetMaxHold() *durationpb.Duration {
+	if x != nil {
+		return x.MaxHold
+	}
+	return nil
+}
+
+func (x *HoldRequest) GetMinHold() *durationpb.Duration {
+	if x != nil {
+		return x.MinHold
+	}
+	return nil
+}
+
+func (x *HoldRequest) GetMode() Mode {
+	if x != nil {
+		return x.Mode
+	}
+	return Mode_MODE_UNSPECIFIED
+}
+
+func (x *HoldRequest) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *HoldRequest) GetOrdering() Ordering {
+	if x != nil {
+		return x.Ordering
+	}
+	return Ordering_ORDERING_UNSPECIFIED
+}
+
+func (x *HoldRequest) GetNote() string {
+	if x != nil {
+		return x.Note
+	}
+	return ""
+}
+
+func (x *HoldRequest) GetTraceparent() string {
+	if x != nil {
+		return x.Traceparent
+	}
+	return ""
+}
+
+func (x *HoldRequest) GetProcess() *ClientProcess {
+	if x != nil {
+		return x.Process
+	}
+	return nil
+}
+
+func (x *HoldRequest) GetCommandId() string {
+	if x != nil {
+		return x.CommandId
+	}
+	return ""
+}
+
+type HoldResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Event HoldEvent              `protobuf:"varint,1,opt,name=event,proto3,enum=holdfast.v1.HoldEvent" json:"event,omitempty"`
+	// The lock is valid until this long after the client *started the call*, however late it reads
+	// the response. Set in every response, whatever its event, and replaces the previous value. 0 once
+	// the lock is lost or released. The safety margin is already subtracted.
+	Validity *durationpb.Duration `protobuf:"bytes,2,opt,name=validity,proto3" json:"validity,omitempty"`
+	// With GRANTED: as in Grant.
+	FencingToken int64 `protobuf:"varint,3,opt,name=fencing_token,json=fencingToken,proto3" json:"fencing_token,omitempty"`
+	// With GRANTED: names the lock in ReleaseHold. A secret.
+	Handle string `protobuf:"bytes,4,opt,name=handle,proto3" json:"handle,omitempty"`
+	// With GRANTED: the daemon watches `process`, whose end frees the key at once.
+	Direct bool `protobuf:"varint,5,opt,name=direct,proto3" json:"direct,omitempty"`
+	// With GRANTED: when the lock reaches its `max_hold`, counted like `validity`.
+	MaxHoldEnd *durationpb.Duration `protobuf:"bytes,6,opt,name=max_hold_end,json=maxHoldEnd,proto3" json:"max_hold_end,omitempty"`
+	// With DRAINING: the time until the daemon stops renewing.
+	DrainLimit *durationpb.Duration `protobuf:"bytes,7,opt,name=drain_limit,json=drainLimit,proto3" json:"drain_limit,omitempty"`
+	// With LOST. A release through another daemon looks like STORE_LOST_IT.
+	LossReason    LossReason `protobuf:"varint,8,opt,name=loss_reason,json=lossReason,proto3,enum=holdfast.v1.LossReason" json:"loss_reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HoldResponse) Reset() {
+	*x = HoldResponse{}
+	mi := &file_holdfast_v1_lock_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HoldResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HoldResponse) ProtoMessage() {}
+
+func (x *HoldResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_holdfast_v1_lock_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HoldResponse.ProtoReflect.Descriptor instead.
+func (*HoldResponse) Descriptor() ([]byte, []int) {
 	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *HoldResponse) GetEvent() HoldEvent {
+	if x != nil {
+		return x.Event
+	}
+	return HoldEvent_HOLD_EVENT_UNSPECIFIED
+}
+
+func (x *HoldResponse) GetValidity() *durationpb.Duration {
+	if x != nil {
+		return x.Validity
+	}
+	return nil
+}
+
+func (x *HoldResponse) GetFencingToken() int64 {
+	if x != nil {
+		return x.FencingToken
+	}
+	return 0
+}
+
+func (x *HoldResponse) GetHandle() string {
+	if x != nil {
+		return x.Handle
+	}
+	return ""
+}
+
+func (x *HoldResponse) GetDirect() bool {
+	if x != nil {
+		return x.Direct
+	}
+	return false
+}
+
+func (x *HoldResponse) GetMaxHoldEnd() *durationpb.Duration {
+	if x != nil {
+		return x.MaxHoldEnd
+	}
+	return nil
+}
+
+func (x *HoldResponse) GetDrainLimit() *durationpb.Duration {
+	if x != nil {
+		return x.DrainLimit
+	}
+	return nil
+}
+
+func (x *HoldResponse) GetLossReason() LossReason {
+	if x != nil {
+		return x.LossReason
+	}
+	return LossReason_LOSS_REASON_UNSPECIFIED
+}
+
+type ReleaseHoldRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// From the first HoldResponse.
+	Handle string `protobuf:"bytes,1,opt,name=handle,proto3" json:"handle,omitempty"`
+	// Optional, at most 64 bytes. If a retry reaches the same daemon, it gets the first response.
+	CommandId     string `protobuf:"bytes,2,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseHoldRequest) Reset() {
+	*x = ReleaseHoldRequest{}
+	mi := &file_holdfast_v1_lock_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseHoldRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseHoldRequest) ProtoMessage() {}
+
+func (x *ReleaseHoldRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_holdfast_v1_lock_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseHoldRequest.ProtoReflect.Descriptor instead.
+func (*ReleaseHoldRequest) Descriptor() ([]byte, []int) {
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ReleaseHoldRequest) GetHandle() string {
+	if x != nil {
+		return x.Handle
+	}
+	return ""
+}
+
+func (x *ReleaseHoldRequest) GetCommandId() string {
+	if x != nil {
+		return x.CommandId
+	}
+	return ""
+}
+
+type ReleaseHoldResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseHoldResponse) Reset() {
+	*x = ReleaseHoldResponse{}
+	mi := &file_holdfast_v1_lock_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseHoldResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseHoldResponse) ProtoMessage() {}
+
+func (x *ReleaseHoldResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_holdfast_v1_lock_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseHoldResponse.ProtoReflect.Descriptor instead.
+func (*ReleaseHoldResponse) Descriptor() ([]byte, []int) {
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{3}
 }
 
 type InspectRequest struct {
@@ -201,7 +618,7 @@ type InspectRequest struct {
 
 func (x *InspectRequest) Reset() {
 	*x = InspectRequest{}
-	mi := &file_holdfast_v1_lock_proto_msgTypes[0]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -213,7 +630,7 @@ func (x *InspectRequest) String() string {
 func (*InspectRequest) ProtoMessage() {}
 
 func (x *InspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_lock_proto_msgTypes[0]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -226,7 +643,7 @@ func (x *InspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectRequest.ProtoReflect.Descriptor instead.
 func (*InspectRequest) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{0}
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *InspectRequest) GetNamespace() string {
@@ -263,7 +680,7 @@ type InspectResponse struct {
 
 func (x *InspectResponse) Reset() {
 	*x = InspectResponse{}
-	mi := &file_holdfast_v1_lock_proto_msgTypes[1]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -275,7 +692,7 @@ func (x *InspectResponse) String() string {
 func (*InspectResponse) ProtoMessage() {}
 
 func (x *InspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_lock_proto_msgTypes[1]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -288,7 +705,7 @@ func (x *InspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectResponse.ProtoReflect.Descriptor instead.
 func (*InspectResponse) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{1}
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *InspectResponse) GetState() *KeyState {
@@ -332,7 +749,7 @@ type HistoryEvent struct {
 
 func (x *HistoryEvent) Reset() {
 	*x = HistoryEvent{}
-	mi := &file_holdfast_v1_lock_proto_msgTypes[2]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -344,7 +761,7 @@ func (x *HistoryEvent) String() string {
 func (*HistoryEvent) ProtoMessage() {}
 
 func (x *HistoryEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_lock_proto_msgTypes[2]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -357,7 +774,7 @@ func (x *HistoryEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryEvent.ProtoReflect.Descriptor instead.
 func (*HistoryEvent) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{2}
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *HistoryEvent) GetKind() HistoryEventKind {
@@ -458,7 +875,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_holdfast_v1_lock_proto_msgTypes[3]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -470,7 +887,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_lock_proto_msgTypes[3]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -483,7 +900,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{3}
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListRequest) GetNamespace() string {
@@ -517,7 +934,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_holdfast_v1_lock_proto_msgTypes[4]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -529,7 +946,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_lock_proto_msgTypes[4]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -542,7 +959,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{4}
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListResponse) GetKeys() []*KeyState {
@@ -567,7 +984,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_holdfast_v1_lock_proto_msgTypes[5]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -579,7 +996,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_lock_proto_msgTypes[5]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -592,7 +1009,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{5}
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *WatchRequest) GetNamespace() string {
@@ -640,7 +1057,7 @@ type WatchEvent struct {
 
 func (x *WatchEvent) Reset() {
 	*x = WatchEvent{}
-	mi := &file_holdfast_v1_lock_proto_msgTypes[6]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -652,7 +1069,7 @@ func (x *WatchEvent) String() string {
 func (*WatchEvent) ProtoMessage() {}
 
 func (x *WatchEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_lock_proto_msgTypes[6]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -665,7 +1082,7 @@ func (x *WatchEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEvent.ProtoReflect.Descriptor instead.
 func (*WatchEvent) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{6}
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *WatchEvent) GetKind() WatchEventKind {
@@ -749,7 +1166,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_holdfast_v1_lock_proto_msgTypes[7]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -761,7 +1178,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_lock_proto_msgTypes[7]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -774,7 +1191,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{7}
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *WatchResponse) GetEvents() []*WatchEvent {
@@ -797,7 +1214,7 @@ type CheckTokenRequest struct {
 
 func (x *CheckTokenRequest) Reset() {
 	*x = CheckTokenRequest{}
-	mi := &file_holdfast_v1_lock_proto_msgTypes[8]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -809,7 +1226,7 @@ func (x *CheckTokenRequest) String() string {
 func (*CheckTokenRequest) ProtoMessage() {}
 
 func (x *CheckTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_lock_proto_msgTypes[8]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -822,7 +1239,7 @@ func (x *CheckTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckTokenRequest.ProtoReflect.Descriptor instead.
 func (*CheckTokenRequest) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{8}
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CheckTokenRequest) GetNamespace() string {
@@ -858,7 +1275,7 @@ type CheckTokenResponse struct {
 
 func (x *CheckTokenResponse) Reset() {
 	*x = CheckTokenResponse{}
-	mi := &file_holdfast_v1_lock_proto_msgTypes[9]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -870,7 +1287,7 @@ func (x *CheckTokenResponse) String() string {
 func (*CheckTokenResponse) ProtoMessage() {}
 
 func (x *CheckTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_lock_proto_msgTypes[9]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -883,7 +1300,7 @@ func (x *CheckTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckTokenResponse.ProtoReflect.Descriptor instead.
 func (*CheckTokenResponse) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{9}
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CheckTokenResponse) GetCurrent() bool {
@@ -908,7 +1325,7 @@ type WhoAmIRequest struct {
 
 func (x *WhoAmIRequest) Reset() {
 	*x = WhoAmIRequest{}
-	mi := &file_holdfast_v1_lock_proto_msgTypes[10]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -920,7 +1337,7 @@ func (x *WhoAmIRequest) String() string {
 func (*WhoAmIRequest) ProtoMessage() {}
 
 func (x *WhoAmIRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_lock_proto_msgTypes[10]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -933,7 +1350,7 @@ func (x *WhoAmIRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WhoAmIRequest.ProtoReflect.Descriptor instead.
 func (*WhoAmIRequest) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{10}
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{14}
 }
 
 // What a policy allows on the keys of a namespace that begin with a prefix.
@@ -950,7 +1367,7 @@ type Right struct {
 
 func (x *Right) Reset() {
 	*x = Right{}
-	mi := &file_holdfast_v1_lock_proto_msgTypes[11]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -962,7 +1379,7 @@ func (x *Right) String() string {
 func (*Right) ProtoMessage() {}
 
 func (x *Right) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_lock_proto_msgTypes[11]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -975,7 +1392,7 @@ func (x *Right) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Right.ProtoReflect.Descriptor instead.
 func (*Right) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{11}
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Right) GetNamespace() string {
@@ -1019,7 +1436,7 @@ type WhoAmIResponse struct {
 
 func (x *WhoAmIResponse) Reset() {
 	*x = WhoAmIResponse{}
-	mi := &file_holdfast_v1_lock_proto_msgTypes[12]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1031,7 +1448,7 @@ func (x *WhoAmIResponse) String() string {
 func (*WhoAmIResponse) ProtoMessage() {}
 
 func (x *WhoAmIResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_lock_proto_msgTypes[12]
+	mi := &file_holdfast_v1_lock_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1044,7 +1461,7 @@ func (x *WhoAmIResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WhoAmIResponse.ProtoReflect.Descriptor instead.
 func (*WhoAmIResponse) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{12}
+	return file_holdfast_v1_lock_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WhoAmIResponse) GetPrincipal() string {
@@ -1086,7 +1503,40 @@ var File_holdfast_v1_lock_proto protoreflect.FileDescriptor
 
 const file_holdfast_v1_lock_proto_rawDesc = "" +
 	"\n" +
-	"\x16holdfast/v1/lock.proto\x12\vholdfast.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1aholdfast/v1/requests.proto\x1a\x19holdfast/v1/session.proto\x1a\x17holdfast/v1/types.proto\"Z\n" +
+	"\x16holdfast/v1/lock.proto\x12\vholdfast.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1aholdfast/v1/requests.proto\x1a\x19holdfast/v1/session.proto\x1a\x17holdfast/v1/types.proto\"\x84\x04\n" +
+	"\vHoldRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\x12-\n" +
+	"\x04wait\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x04wait\x12/\n" +
+	"\x05lease\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x05lease\x124\n" +
+	"\bmax_hold\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\amaxHold\x124\n" +
+	"\bmin_hold\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\aminHold\x12%\n" +
+	"\x04mode\x18\a \x01(\x0e2\x11.holdfast.v1.ModeR\x04mode\x12\x14\n" +
+	"\x05limit\x18\b \x01(\rR\x05limit\x121\n" +
+	"\bordering\x18\t \x01(\x0e2\x15.holdfast.v1.OrderingR\bordering\x12\x12\n" +
+	"\x04note\x18\n" +
+	" \x01(\tR\x04note\x12 \n" +
+	"\vtraceparent\x18\v \x01(\tR\vtraceparent\x124\n" +
+	"\aprocess\x18\f \x01(\v2\x1a.holdfast.v1.ClientProcessR\aprocess\x12\x1d\n" +
+	"\n" +
+	"command_id\x18\r \x01(\tR\tcommandId\"\xfb\x02\n" +
+	"\fHoldResponse\x12,\n" +
+	"\x05event\x18\x01 \x01(\x0e2\x16.holdfast.v1.HoldEventR\x05event\x125\n" +
+	"\bvalidity\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\bvalidity\x12#\n" +
+	"\rfencing_token\x18\x03 \x01(\x03R\ffencingToken\x12\x16\n" +
+	"\x06handle\x18\x04 \x01(\tR\x06handle\x12\x16\n" +
+	"\x06direct\x18\x05 \x01(\bR\x06direct\x12;\n" +
+	"\fmax_hold_end\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"maxHoldEnd\x12:\n" +
+	"\vdrain_limit\x18\a \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"drainLimit\x128\n" +
+	"\vloss_reason\x18\b \x01(\x0e2\x17.holdfast.v1.LossReasonR\n" +
+	"lossReason\"K\n" +
+	"\x12ReleaseHoldRequest\x12\x16\n" +
+	"\x06handle\x18\x01 \x01(\tR\x06handle\x12\x1d\n" +
+	"\n" +
+	"command_id\x18\x02 \x01(\tR\tcommandId\"\x15\n" +
+	"\x13ReleaseHoldResponse\"Z\n" +
 	"\x0eInspectRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x18\n" +
@@ -1159,7 +1609,14 @@ const file_holdfast_v1_lock_proto_rawDesc = "" +
 	"\x06quotas\x18\x05 \x03(\v2'.holdfast.v1.WhoAmIResponse.QuotasEntryR\x06quotas\x1a9\n" +
 	"\vQuotasEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01*\x8f\x03\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01*\x9c\x01\n" +
+	"\tHoldEvent\x12\x1a\n" +
+	"\x16HOLD_EVENT_UNSPECIFIED\x10\x00\x12\x16\n" +
+	"\x12HOLD_EVENT_GRANTED\x10\x01\x12\x14\n" +
+	"\x10HOLD_EVENT_VALID\x10\x02\x12\x17\n" +
+	"\x13HOLD_EVENT_DRAINING\x10\x03\x12\x13\n" +
+	"\x0fHOLD_EVENT_LOST\x10\x04\x12\x17\n" +
+	"\x13HOLD_EVENT_RELEASED\x10\x05*\x8f\x03\n" +
 	"\x10HistoryEventKind\x12\"\n" +
 	"\x1eHISTORY_EVENT_KIND_UNSPECIFIED\x10\x00\x12\x1e\n" +
 	"\x1aHISTORY_EVENT_KIND_GRANTED\x10\x01\x12\x1f\n" +
@@ -1206,81 +1663,100 @@ func file_holdfast_v1_lock_proto_rawDescGZIP() []byte {
 	return file_holdfast_v1_lock_proto_rawDescData
 }
 
-var file_holdfast_v1_lock_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_holdfast_v1_lock_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_holdfast_v1_lock_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_holdfast_v1_lock_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_holdfast_v1_lock_proto_goTypes = []any{
-	(HistoryEventKind)(0),       // 0: holdfast.v1.HistoryEventKind
-	(WatchEventKind)(0),         // 1: holdfast.v1.WatchEventKind
-	(*InspectRequest)(nil),      // 2: holdfast.v1.InspectRequest
-	(*InspectResponse)(nil),     // 3: holdfast.v1.InspectResponse
-	(*HistoryEvent)(nil),        // 4: holdfast.v1.HistoryEvent
-	(*ListRequest)(nil),         // 5: holdfast.v1.ListRequest
-	(*ListResponse)(nil),        // 6: holdfast.v1.ListResponse
-	(*WatchRequest)(nil),        // 7: holdfast.v1.WatchRequest
-	(*WatchEvent)(nil),          // 8: holdfast.v1.WatchEvent
-	(*WatchResponse)(nil),       // 9: holdfast.v1.WatchResponse
-	(*CheckTokenRequest)(nil),   // 10: holdfast.v1.CheckTokenRequest
-	(*CheckTokenResponse)(nil),  // 11: holdfast.v1.CheckTokenResponse
-	(*WhoAmIRequest)(nil),       // 12: holdfast.v1.WhoAmIRequest
-	(*Right)(nil),               // 13: holdfast.v1.Right
-	(*WhoAmIResponse)(nil),      // 14: holdfast.v1.WhoAmIResponse
-	nil,                         // 15: holdfast.v1.WhoAmIResponse.QuotasEntry
-	(*KeyState)(nil),            // 16: holdfast.v1.KeyState
-	(*durationpb.Duration)(nil), // 17: google.protobuf.Duration
-	(LossReason)(0),             // 18: holdfast.v1.LossReason
-	(*ClientInfo)(nil),          // 19: holdfast.v1.ClientInfo
-	(Mode)(0),                   // 20: holdfast.v1.Mode
-	(*AcquireRequest)(nil),      // 21: holdfast.v1.AcquireRequest
-	(*AcquireAllRequest)(nil),   // 22: holdfast.v1.AcquireAllRequest
-	(*RenewRequest)(nil),        // 23: holdfast.v1.RenewRequest
-	(*ReleaseRequest)(nil),      // 24: holdfast.v1.ReleaseRequest
-	(*SessionRequest)(nil),      // 25: holdfast.v1.SessionRequest
-	(*AcquireResponse)(nil),     // 26: holdfast.v1.AcquireResponse
-	(*AcquireAllResponse)(nil),  // 27: holdfast.v1.AcquireAllResponse
-	(*RenewResponse)(nil),       // 28: holdfast.v1.RenewResponse
-	(*ReleaseResponse)(nil),     // 29: holdfast.v1.ReleaseResponse
-	(*SessionResponse)(nil),     // 30: holdfast.v1.SessionResponse
+	(HoldEvent)(0),              // 0: holdfast.v1.HoldEvent
+	(HistoryEventKind)(0),       // 1: holdfast.v1.HistoryEventKind
+	(WatchEventKind)(0),         // 2: holdfast.v1.WatchEventKind
+	(*HoldRequest)(nil),         // 3: holdfast.v1.HoldRequest
+	(*HoldResponse)(nil),        // 4: holdfast.v1.HoldResponse
+	(*ReleaseHoldRequest)(nil),  // 5: holdfast.v1.ReleaseHoldRequest
+	(*ReleaseHoldResponse)(nil), // 6: holdfast.v1.ReleaseHoldResponse
+	(*InspectRequest)(nil),      // 7: holdfast.v1.InspectRequest
+	(*InspectResponse)(nil),     // 8: holdfast.v1.InspectResponse
+	(*HistoryEvent)(nil),        // 9: holdfast.v1.HistoryEvent
+	(*ListRequest)(nil),         // 10: holdfast.v1.ListRequest
+	(*ListResponse)(nil),        // 11: holdfast.v1.ListResponse
+	(*WatchRequest)(nil),        // 12: holdfast.v1.WatchRequest
+	(*WatchEvent)(nil),          // 13: holdfast.v1.WatchEvent
+	(*WatchResponse)(nil),       // 14: holdfast.v1.WatchResponse
+	(*CheckTokenRequest)(nil),   // 15: holdfast.v1.CheckTokenRequest
+	(*CheckTokenResponse)(nil),  // 16: holdfast.v1.CheckTokenResponse
+	(*WhoAmIRequest)(nil),       // 17: holdfast.v1.WhoAmIRequest
+	(*Right)(nil),               // 18: holdfast.v1.Right
+	(*WhoAmIResponse)(nil),      // 19: holdfast.v1.WhoAmIResponse
+	nil,                         // 20: holdfast.v1.WhoAmIResponse.QuotasEntry
+	(*durationpb.Duration)(nil), // 21: google.protobuf.Duration
+	(Mode)(0),                   // 22: holdfast.v1.Mode
+	(Ordering)(0),               // 23: holdfast.v1.Ordering
+	(*ClientProcess)(nil),       // 24: holdfast.v1.ClientProcess
+	(LossReason)(0),             // 25: holdfast.v1.LossReason
+	(*KeyState)(nil),            // 26: holdfast.v1.KeyState
+	(*ClientInfo)(nil),          // 27: holdfast.v1.ClientInfo
+	(*AcquireRequest)(nil),      // 28: holdfast.v1.AcquireRequest
+	(*AcquireAllRequest)(nil),   // 29: holdfast.v1.AcquireAllRequest
+	(*RenewRequest)(nil),        // 30: holdfast.v1.RenewRequest
+	(*ReleaseRequest)(nil),      // 31: holdfast.v1.ReleaseRequest
+	(*SessionRequest)(nil),      // 32: holdfast.v1.SessionRequest
+	(*AcquireResponse)(nil),     // 33: holdfast.v1.AcquireResponse
+	(*AcquireAllResponse)(nil),  // 34: holdfast.v1.AcquireAllResponse
+	(*RenewResponse)(nil),       // 35: holdfast.v1.RenewResponse
+	(*ReleaseResponse)(nil),     // 36: holdfast.v1.ReleaseResponse
+	(*SessionResponse)(nil),     // 37: holdfast.v1.SessionResponse
 }
 var file_holdfast_v1_lock_proto_depIdxs = []int32{
-	16, // 0: holdfast.v1.InspectResponse.state:type_name -> holdfast.v1.KeyState
-	4,  // 1: holdfast.v1.InspectResponse.history:type_name -> holdfast.v1.HistoryEvent
-	0,  // 2: holdfast.v1.HistoryEvent.kind:type_name -> holdfast.v1.HistoryEventKind
-	17, // 3: holdfast.v1.HistoryEvent.age:type_name -> google.protobuf.Duration
-	18, // 4: holdfast.v1.HistoryEvent.loss_reason:type_name -> holdfast.v1.LossReason
-	17, // 5: holdfast.v1.HistoryEvent.held_for:type_name -> google.protobuf.Duration
-	19, // 6: holdfast.v1.HistoryEvent.client:type_name -> holdfast.v1.ClientInfo
-	16, // 7: holdfast.v1.ListResponse.keys:type_name -> holdfast.v1.KeyState
-	1,  // 8: holdfast.v1.WatchEvent.kind:type_name -> holdfast.v1.WatchEventKind
-	18, // 9: holdfast.v1.WatchEvent.loss_reason:type_name -> holdfast.v1.LossReason
-	20, // 10: holdfast.v1.WatchEvent.mode:type_name -> holdfast.v1.Mode
-	8,  // 11: holdfast.v1.WatchResponse.events:type_name -> holdfast.v1.WatchEvent
-	13, // 12: holdfast.v1.WhoAmIResponse.rights:type_name -> holdfast.v1.Right
-	15, // 13: holdfast.v1.WhoAmIResponse.quotas:type_name -> holdfast.v1.WhoAmIResponse.QuotasEntry
-	21, // 14: holdfast.v1.LockService.Acquire:input_type -> holdfast.v1.AcquireRequest
-	22, // 15: holdfast.v1.LockService.AcquireAll:input_type -> holdfast.v1.AcquireAllRequest
-	23, // 16: holdfast.v1.LockService.Renew:input_type -> holdfast.v1.RenewRequest
-	24, // 17: holdfast.v1.LockService.Release:input_type -> holdfast.v1.ReleaseRequest
-	25, // 18: holdfast.v1.LockService.Session:input_type -> holdfast.v1.SessionRequest
-	2,  // 19: holdfast.v1.LockService.Inspect:input_type -> holdfast.v1.InspectRequest
-	5,  // 20: holdfast.v1.LockService.List:input_type -> holdfast.v1.ListRequest
-	7,  // 21: holdfast.v1.LockService.Watch:input_type -> holdfast.v1.WatchRequest
-	10, // 22: holdfast.v1.LockService.CheckToken:input_type -> holdfast.v1.CheckTokenRequest
-	12, // 23: holdfast.v1.LockService.WhoAmI:input_type -> holdfast.v1.WhoAmIRequest
-	26, // 24: holdfast.v1.LockService.Acquire:output_type -> holdfast.v1.AcquireResponse
-	27, // 25: holdfast.v1.LockService.AcquireAll:output_type -> holdfast.v1.AcquireAllResponse
-	28, // 26: holdfast.v1.LockService.Renew:output_type -> holdfast.v1.RenewResponse
-	29, // 27: holdfast.v1.LockService.Release:output_type -> holdfast.v1.ReleaseResponse
-	30, // 28: holdfast.v1.LockService.Session:output_type -> holdfast.v1.SessionResponse
-	3,  // 29: holdfast.v1.LockService.Inspect:output_type -> holdfast.v1.InspectResponse
-	6,  // 30: holdfast.v1.LockService.List:output_type -> holdfast.v1.ListResponse
-	9,  // 31: holdfast.v1.LockService.Watch:output_type -> holdfast.v1.WatchResponse
-	11, // 32: holdfast.v1.LockService.CheckToken:output_type -> holdfast.v1.CheckTokenResponse
-	14, // 33: holdfast.v1.LockService.WhoAmI:output_type -> holdfast.v1.WhoAmIResponse
-	24, // [24:34] is the sub-list for method output_type
-	14, // [14:24] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	21, // 0: holdfast.v1.HoldRequest.wait:type_name -> google.protobuf.Duration
+	21, // 1: holdfast.v1.HoldRequest.lease:type_name -> google.protobuf.Duration
+	21, // 2: holdfast.v1.HoldRequest.max_hold:type_name -> google.protobuf.Duration
+	21, // 3: holdfast.v1.HoldRequest.min_hold:type_name -> google.protobuf.Duration
+	22, // 4: holdfast.v1.HoldRequest.mode:type_name -> holdfast.v1.Mode
+	23, // 5: holdfast.v1.HoldRequest.ordering:type_name -> holdfast.v1.Ordering
+	24, // 6: holdfast.v1.HoldRequest.process:type_name -> holdfast.v1.ClientProcess
+	0,  // 7: holdfast.v1.HoldResponse.event:type_name -> holdfast.v1.HoldEvent
+	21, // 8: holdfast.v1.HoldResponse.validity:type_name -> google.protobuf.Duration
+	21, // 9: holdfast.v1.HoldResponse.max_hold_end:type_name -> google.protobuf.Duration
+	21, // 10: holdfast.v1.HoldResponse.drain_limit:type_name -> google.protobuf.Duration
+	25, // 11: holdfast.v1.HoldResponse.loss_reason:type_name -> holdfast.v1.LossReason
+	26, // 12: holdfast.v1.InspectResponse.state:type_name -> holdfast.v1.KeyState
+	9,  // 13: holdfast.v1.InspectResponse.history:type_name -> holdfast.v1.HistoryEvent
+	1,  // 14: holdfast.v1.HistoryEvent.kind:type_name -> holdfast.v1.HistoryEventKind
+	21, // 15: holdfast.v1.HistoryEvent.age:type_name -> google.protobuf.Duration
+	25, // 16: holdfast.v1.HistoryEvent.loss_reason:type_name -> holdfast.v1.LossReason
+	21, // 17: holdfast.v1.HistoryEvent.held_for:type_name -> google.protobuf.Duration
+	27, // 18: holdfast.v1.HistoryEvent.client:type_name -> holdfast.v1.ClientInfo
+	26, // 19: holdfast.v1.ListResponse.keys:type_name -> holdfast.v1.KeyState
+	2,  // 20: holdfast.v1.WatchEvent.kind:type_name -> holdfast.v1.WatchEventKind
+	25, // 21: holdfast.v1.WatchEvent.loss_reason:type_name -> holdfast.v1.LossReason
+	22, // 22: holdfast.v1.WatchEvent.mode:type_name -> holdfast.v1.Mode
+	13, // 23: holdfast.v1.WatchResponse.events:type_name -> holdfast.v1.WatchEvent
+	18, // 24: holdfast.v1.WhoAmIResponse.rights:type_name -> holdfast.v1.Right
+	20, // 25: holdfast.v1.WhoAmIResponse.quotas:type_name -> holdfast.v1.WhoAmIResponse.QuotasEntry
+	28, // 26: holdfast.v1.LockService.Acquire:input_type -> holdfast.v1.AcquireRequest
+	29, // 27: holdfast.v1.LockService.AcquireAll:input_type -> holdfast.v1.AcquireAllRequest
+	30, // 28: holdfast.v1.LockService.Renew:input_type -> holdfast.v1.RenewRequest
+	31, // 29: holdfast.v1.LockService.Release:input_type -> holdfast.v1.ReleaseRequest
+	32, // 30: holdfast.v1.LockService.Session:input_type -> holdfast.v1.SessionRequest
+	7,  // 31: holdfast.v1.LockService.Inspect:input_type -> holdfast.v1.InspectRequest
+	10, // 32: holdfast.v1.LockService.List:input_type -> holdfast.v1.ListRequest
+	12, // 33: holdfast.v1.LockService.Watch:input_type -> holdfast.v1.WatchRequest
+	15, // 34: holdfast.v1.LockService.CheckToken:input_type -> holdfast.v1.CheckTokenRequest
+	17, // 35: holdfast.v1.LockService.WhoAmI:input_type -> holdfast.v1.WhoAmIRequest
+	33, // 36: holdfast.v1.LockService.Acquire:output_type -> holdfast.v1.AcquireResponse
+	34, // 37: holdfast.v1.LockService.AcquireAll:output_type -> holdfast.v1.AcquireAllResponse
+	35, // 38: holdfast.v1.LockService.Renew:output_type -> holdfast.v1.RenewResponse
+	36, // 39: holdfast.v1.LockService.Release:output_type -> holdfast.v1.ReleaseResponse
+	37, // 40: holdfast.v1.LockService.Session:output_type -> holdfast.v1.SessionResponse
+	8,  // 41: holdfast.v1.LockService.Inspect:output_type -> holdfast.v1.InspectResponse
+	11, // 42: holdfast.v1.LockService.List:output_type -> holdfast.v1.ListResponse
+	14, // 43: holdfast.v1.LockService.Watch:output_type -> holdfast.v1.WatchResponse
+	16, // 44: holdfast.v1.LockService.CheckToken:output_type -> holdfast.v1.CheckTokenResponse
+	19, // 45: holdfast.v1.LockService.WhoAmI:output_type -> holdfast.v1.WhoAmIResponse
+	36, // [36:46] is the sub-list for method output_type
+	26, // [26:36] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_holdfast_v1_lock_proto_init() }
@@ -1296,8 +1772,8 @@ func file_holdfast_v1_lock_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_holdfast_v1_lock_proto_rawDesc), len(file_holdfast_v1_lock_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   14,
+			NumEnums:      3,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -18,7 +18,7 @@ from . import session_pb2 as holdfast_dot_v1_dot_session__pb2
 from . import types_pb2 as holdfast_dot_v1_dot_types__pb2
 
 
-DESCRIPTOR = POOL.AddSerializedFile(b'\n\x16holdfast/v1/lock.proto\x12\x0bholdfast.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1aholdfast/v1/requests.proto\x1a\x19holdfast/v1/session.proto\x1a\x17holdfast/v1/types.proto\"A\n\x0eInspectRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0b\n\x03key\x18\x02 \x01(\t\x12\x0f\n\x07history\x18\x03 \x01(\x08\"c\n\x0fInspectResponse\x12$\n\x05state\x18\x01 \x01(\x0b\x32\x15.holdfast.v1.KeyState\x12*\n\x07history\x18\x02 \x03(\x0b\x32\x19.holdfast.v1.HistoryEvent\"\xf5\x02\n\x0cHistoryEvent\x12+\n\x04kind\x18\x01 \x01(\x0e\x32\x1d.holdfast.v1.HistoryEventKind\x12&\n\x03\x61ge\x18\x02 \x01(\x0b\x32\x19.google.protobuf.Duration\x12,\n\x0bloss_reason\x18\x03 \x01(\x0e\x32\x17.holdfast.v1.LossReason\x12\x19\n\x11owner_fingerprint\x18\x04 \x01(\t\x12\x0f\n\x07hold_id\x18\x05 \x01(\t\x12\x15\n\rfencing_token\x18\x06 \x01(\x03\x12\x0c\n\x04note\x18\x07 \x01(\t\x12\x13\n\x0btraceparent\x18\x08 \x01(\t\x12\x13\n\x0b\x63lient_name\x18\t \x01(\t\x12+\n\x08held_for\x18\n \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x11\n\tprincipal\x18\x0b \x01(\t\x12\'\n\x06\x63lient\x18\x0c \x01(\x0b\x32\x17.holdfast.v1.ClientInfo\"I\n\x0bListRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0e\n\x06prefix\x18\x02 \x01(\t\x12\x17\n\x0finclude_awaited\x18\x03 \x01(\x08\"3\n\x0cListResponse\x12#\n\x04keys\x18\x01 \x03(\x0b\x32\x15.holdfast.v1.KeyState\"@\n\x0cWatchRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0e\n\x06prefix\x18\x02 \x01(\t\x12\r\n\x05\x65xact\x18\x03 \x01(\x08\"\x8f\x02\n\nWatchEvent\x12)\n\x04kind\x18\x01 \x01(\x0e\x32\x1b.holdfast.v1.WatchEventKind\x12\x0b\n\x03key\x18\x02 \x01(\t\x12\x19\n\x11owner_fingerprint\x18\x03 \x01(\t\x12\x0f\n\x07hold_id\x18\x04 \x01(\t\x12\x15\n\rfencing_token\x18\x05 \x01(\x03\x12,\n\x0bloss_reason\x18\x06 \x01(\x0e\x32\x17.holdfast.v1.LossReason\x12\x0c\n\x04note\x18\x07 \x01(\t\x12\x1f\n\x04mode\x18\x08 \x01(\x0e\x32\x11.holdfast.v1.Mode\x12\x14\n\x0cqueue_length\x18\t \x01(\r\x12\x13\n\x0btraceparent\x18\n \x01(\t\"8\n\rWatchResponse\x12\'\n\x06\x65vents\x18\x01 \x03(\x0b\x32\x17.holdfast.v1.WatchEvent\"J\n\x11\x43heckTokenRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0b\n\x03key\x18\x02 \x01(\t\x12\x15\n\rfencing_token\x18\x03 \x01(\x03\"<\n\x12\x43heckTokenResponse\x12\x0f\n\x07\x63urrent\x18\x01 \x01(\x08\x12\x15\n\rcurrent_token\x18\x02 \x01(\x03\"\x0f\n\rWhoAmIRequest\";\n\x05Right\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0e\n\x06prefix\x18\x02 \x01(\t\x12\x0f\n\x07\x61\x63tions\x18\x03 \x03(\t\"\xd7\x01\n\x0eWhoAmIResponse\x12\x11\n\tprincipal\x18\x01 \x01(\t\x12\x12\n\ncredential\x18\x02 \x01(\t\x12\x12\n\nhas_policy\x18\x03 \x01(\x08\x12\"\n\x06rights\x18\x04 \x03(\x0b\x32\x12.holdfast.v1.Right\x12\x37\n\x06quotas\x18\x05 \x03(\x0b\x32\'.holdfast.v1.WhoAmIResponse.QuotasEntry\x1a-\n\x0bQuotasEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x04:\x02\x38\x01*\x8f\x03\n\x10HistoryEventKind\x12\"\n\x1eHISTORY_EVENT_KIND_UNSPECIFIED\x10\x00\x12\x1e\n\x1aHISTORY_EVENT_KIND_GRANTED\x10\x01\x12\x1f\n\x1bHISTORY_EVENT_KIND_RELEASED\x10\x02\x12\x1b\n\x17HISTORY_EVENT_KIND_LOST\x10\x03\x12 \n\x1cHISTORY_EVENT_KIND_ABANDONED\x10\x04\x12 \n\x1cHISTORY_EVENT_KIND_NOT_FOUND\x10\x05\x12$\n HISTORY_EVENT_KIND_FORCE_RELEASE\x10\x06\x12!\n\x1dHISTORY_EVENT_KIND_STORE_DOWN\x10\x07\x12\x1f\n\x1bHISTORY_EVENT_KIND_STORE_UP\x10\x08\x12&\n\"HISTORY_EVENT_KIND_STORE_DATA_LOSS\x10\t\x12#\n\x1fHISTORY_EVENT_KIND_GRACE_PERIOD\x10\n*\xc2\x01\n\x0eWatchEventKind\x12 \n\x1cWATCH_EVENT_KIND_UNSPECIFIED\x10\x00\x12\x1c\n\x18WATCH_EVENT_KIND_GRANTED\x10\x01\x12\x1d\n\x19WATCH_EVENT_KIND_RELEASED\x10\x02\x12\x19\n\x15WATCH_EVENT_KIND_LOST\x10\x03\x12\x1c\n\x18WATCH_EVENT_KIND_WAITING\x10\x04\x12\x18\n\x14WATCH_EVENT_KIND_GAP\x10\x05\x32\xcb\x05\n\x0bLockService\x12\x44\n\x07\x41\x63quire\x12\x1b.holdfast.v1.AcquireRequest\x1a\x1c.holdfast.v1.AcquireResponse\x12M\n\nAcquireAll\x12\x1e.holdfast.v1.AcquireAllRequest\x1a\x1f.holdfast.v1.AcquireAllResponse\x12>\n\x05Renew\x12\x19.holdfast.v1.RenewRequest\x1a\x1a.holdfast.v1.RenewResponse\x12\x44\n\x07Release\x12\x1b.holdfast.v1.ReleaseRequest\x1a\x1c.holdfast.v1.ReleaseResponse\x12H\n\x07Session\x12\x1b.holdfast.v1.SessionRequest\x1a\x1c.holdfast.v1.SessionResponse(\x01\x30\x01\x12\x44\n\x07Inspect\x12\x1b.holdfast.v1.InspectRequest\x1a\x1c.holdfast.v1.InspectResponse\x12=\n\x04List\x12\x18.holdfast.v1.ListRequest\x1a\x19.holdfast.v1.ListResponse0\x01\x12@\n\x05Watch\x12\x19.holdfast.v1.WatchRequest\x1a\x1a.holdfast.v1.WatchResponse0\x01\x12M\n\nCheckToken\x12\x1e.holdfast.v1.CheckTokenRequest\x1a\x1f.holdfast.v1.CheckTokenResponse\x12\x41\n\x06WhoAmI\x12\x1a.holdfast.v1.WhoAmIRequest\x1a\x1b.holdfast.v1.WhoAmIResponseB-Z+holdfast.example/holdfast/api/v1;holdfastv1b\x06proto3')
+DESCRIPTOR = POOL.AddSerializedFile(b'\n\x16holdfast/v1/lock.proto\x12\x0bholdfast.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1aholdfast/v1/requests.proto\x1a\x19holdfast/v1/session.proto\x1a\x17holdfast/v1/types.proto\"\x97\x03\n\x0bHoldRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0b\n\x03key\x18\x02 \x01(\t\x12\'\n\x04wait\x18\x03 \x01(\x0b\x32\x19.google.protobuf.Duration\x12(\n\x05lease\x18\x04 \x01(\x0b\x32\x19.google.protobuf.Duration\x12+\n\x08max_hold\x18\x05 \x01(\x0b\x32\x19.google.protobuf.Duration\x12+\n\x08min_hold\x18\x06 \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x1f\n\x04mode\x18\x07 \x01(\x0e\x32\x11.holdfast.v1.Mode\x12\r\n\x05limit\x18\x08 \x01(\r\x12\'\n\x08ordering\x18\t \x01(\x0e\x32\x15.holdfast.v1.Ordering\x12\x0c\n\x04note\x18\n \x01(\t\x12\x13\n\x0btraceparent\x18\x0b \x01(\t\x12+\n\x07process\x18\x0c \x01(\x0b\x32\x1a.holdfast.v1.ClientProcess\x12\x12\n\ncommand_id\x18\r \x01(\t\"\xa8\x02\n\x0cHoldResponse\x12%\n\x05\x65vent\x18\x01 \x01(\x0e\x32\x16.holdfast.v1.HoldEvent\x12+\n\x08validity\x18\x02 \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x15\n\rfencing_token\x18\x03 \x01(\x03\x12\x0e\n\x06handle\x18\x04 \x01(\t\x12\x0e\n\x06\x64irect\x18\x05 \x01(\x08\x12/\n\x0cmax_hold_end\x18\x06 \x01(\x0b\x32\x19.google.protobuf.Duration\x12.\n\x0b\x64rain_limit\x18\x07 \x01(\x0b\x32\x19.google.protobuf.Duration\x12,\n\x0bloss_reason\x18\x08 \x01(\x0e\x32\x17.holdfast.v1.LossReason\"8\n\x12ReleaseHoldRequest\x12\x0e\n\x06handle\x18\x01 \x01(\t\x12\x12\n\ncommand_id\x18\x02 \x01(\t\"\x15\n\x13ReleaseHoldResponse\"A\n\x0eInspectRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0b\n\x03key\x18\x02 \x01(\t\x12\x0f\n\x07history\x18\x03 \x01(\x08\"c\n\x0fInspectResponse\x12$\n\x05state\x18\x01 \x01(\x0b\x32\x15.holdfast.v1.KeyState\x12*\n\x07history\x18\x02 \x03(\x0b\x32\x19.holdfast.v1.HistoryEvent\"\xf5\x02\n\x0cHistoryEvent\x12+\n\x04kind\x18\x01 \x01(\x0e\x32\x1d.holdfast.v1.HistoryEventKind\x12&\n\x03\x61ge\x18\x02 \x01(\x0b\x32\x19.google.protobuf.Duration\x12,\n\x0bloss_reason\x18\x03 \x01(\x0e\x32\x17.holdfast.v1.LossReason\x12\x19\n\x11owner_fingerprint\x18\x04 \x01(\t\x12\x0f\n\x07hold_id\x18\x05 \x01(\t\x12\x15\n\rfencing_token\x18\x06 \x01(\x03\x12\x0c\n\x04note\x18\x07 \x01(\t\x12\x13\n\x0btraceparent\x18\x08 \x01(\t\x12\x13\n\x0b\x63lient_name\x18\t \x01(\t\x12+\n\x08held_for\x18\n \x01(\x0b\x32\x19.google.protobuf.Duration\x12\x11\n\tprincipal\x18\x0b \x01(\t\x12\'\n\x06\x63lient\x18\x0c \x01(\x0b\x32\x17.holdfast.v1.ClientInfo\"I\n\x0bListRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0e\n\x06prefix\x18\x02 \x01(\t\x12\x17\n\x0finclude_awaited\x18\x03 \x01(\x08\"3\n\x0cListResponse\x12#\n\x04keys\x18\x01 \x03(\x0b\x32\x15.holdfast.v1.KeyState\"@\n\x0cWatchRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0e\n\x06prefix\x18\x02 \x01(\t\x12\r\n\x05\x65xact\x18\x03 \x01(\x08\"\x8f\x02\n\nWatchEvent\x12)\n\x04kind\x18\x01 \x01(\x0e\x32\x1b.holdfast.v1.WatchEventKind\x12\x0b\n\x03key\x18\x02 \x01(\t\x12\x19\n\x11owner_fingerprint\x18\x03 \x01(\t\x12\x0f\n\x07hold_id\x18\x04 \x01(\t\x12\x15\n\rfencing_token\x18\x05 \x01(\x03\x12,\n\x0bloss_reason\x18\x06 \x01(\x0e\x32\x17.holdfast.v1.LossReason\x12\x0c\n\x04note\x18\x07 \x01(\t\x12\x1f\n\x04mode\x18\x08 \x01(\x0e\x32\x11.holdfast.v1.Mode\x12\x14\n\x0cqueue_length\x18\t \x01(\r\x12\x13\n\x0btraceparent\x18\n \x01(\t\"8\n\rWatchResponse\x12\'\n\x06\x65vents\x18\x01 \x03(\x0b\x32\x17.holdfast.v1.WatchEvent\"J\n\x11\x43heckTokenRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0b\n\x03key\x18\x02 \x01(\t\x12\x15\n\rfencing_token\x18\x03 \x01(\x03\"<\n\x12\x43heckTokenResponse\x12\x0f\n\x07\x63urrent\x18\x01 \x01(\x08\x12\x15\n\rcurrent_token\x18\x02 \x01(\x03\"\x0f\n\rWhoAmIRequest\";\n\x05Right\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0e\n\x06prefix\x18\x02 \x01(\t\x12\x0f\n\x07\x61\x63tions\x18\x03 \x03(\t\"\xd7\x01\n\x0eWhoAmIResponse\x12\x11\n\tprincipal\x18\x01 \x01(\t\x12\x12\n\ncredential\x18\x02 \x01(\t\x12\x12\n\nhas_policy\x18\x03 \x01(\x08\x12\"\n\x06rights\x18\x04 \x03(\x0b\x32\x12.holdfast.v1.Right\x12\x37\n\x06quotas\x18\x05 \x03(\x0b\x32\'.holdfast.v1.WhoAmIResponse.QuotasEntry\x1a-\n\x0bQuotasEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x04:\x02\x38\x01*\x9c\x01\n\tHoldEvent\x12\x1a\n\x16HOLD_EVENT_UNSPECIFIED\x10\x00\x12\x16\n\x12HOLD_EVENT_GRANTED\x10\x01\x12\x14\n\x10HOLD_EVENT_VALID\x10\x02\x12\x17\n\x13HOLD_EVENT_DRAINING\x10\x03\x12\x13\n\x0fHOLD_EVENT_LOST\x10\x04\x12\x17\n\x13HOLD_EVENT_RELEASED\x10\x05*\x8f\x03\n\x10HistoryEventKind\x12\"\n\x1eHISTORY_EVENT_KIND_UNSPECIFIED\x10\x00\x12\x1e\n\x1aHISTORY_EVENT_KIND_GRANTED\x10\x01\x12\x1f\n\x1bHISTORY_EVENT_KIND_RELEASED\x10\x02\x12\x1b\n\x17HISTORY_EVENT_KIND_LOST\x10\x03\x12 \n\x1cHISTORY_EVENT_KIND_ABANDONED\x10\x04\x12 \n\x1cHISTORY_EVENT_KIND_NOT_FOUND\x10\x05\x12$\n HISTORY_EVENT_KIND_FORCE_RELEASE\x10\x06\x12!\n\x1dHISTORY_EVENT_KIND_STORE_DOWN\x10\x07\x12\x1f\n\x1bHISTORY_EVENT_KIND_STORE_UP\x10\x08\x12&\n\"HISTORY_EVENT_KIND_STORE_DATA_LOSS\x10\t\x12#\n\x1fHISTORY_EVENT_KIND_GRACE_PERIOD\x10\n*\xc2\x01\n\x0eWatchEventKind\x12 \n\x1cWATCH_EVENT_KIND_UNSPECIFIED\x10\x00\x12\x1c\n\x18WATCH_EVENT_KIND_GRANTED\x10\x01\x12\x1d\n\x19WATCH_EVENT_KIND_RELEASED\x10\x02\x12\x19\n\x15WATCH_EVENT_KIND_LOST\x10\x03\x12\x1c\n\x18WATCH_EVENT_KIND_WAITING\x10\x04\x12\x18\n\x14WATCH_EVENT_KIND_GAP\x10\x05\x32\xcb\x05\n\x0bLockService\x12\x44\n\x07\x41\x63quire\x12\x1b.holdfast.v1.AcquireRequest\x1a\x1c.holdfast.v1.AcquireResponse\x12M\n\nAcquireAll\x12\x1e.holdfast.v1.AcquireAllRequest\x1a\x1f.holdfast.v1.AcquireAllResponse\x12>\n\x05Renew\x12\x19.holdfast.v1.RenewRequest\x1a\x1a.holdfast.v1.RenewResponse\x12\x44\n\x07Release\x12\x1b.holdfast.v1.ReleaseRequest\x1a\x1c.holdfast.v1.ReleaseResponse\x12H\n\x07Session\x12\x1b.holdfast.v1.SessionRequest\x1a\x1c.holdfast.v1.SessionResponse(\x01\x30\x01\x12\x44\n\x07Inspect\x12\x1b.holdfast.v1.InspectRequest\x1a\x1c.holdfast.v1.InspectResponse\x12=\n\x04List\x12\x18.holdfast.v1.ListRequest\x1a\x19.holdfast.v1.ListResponse0\x01\x12@\n\x05Watch\x12\x19.holdfast.v1.WatchRequest\x1a\x1a.holdfast.v1.WatchResponse0\x01\x12M\n\nCheckToken\x12\x1e.holdfast.v1.CheckTokenRequest\x1a\x1f.holdfast.v1.CheckTokenResponse\x12\x41\n\x06WhoAmI\x12\x1a.holdfast.v1.WhoAmIRequest\x1a\x1b.holdfast.v1.WhoAmIResponseB-Z+holdfast.example/holdfast/api/v1;holdfastv1b\x06proto3')
 
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, globals())
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'holdfast._pb.lock_pb2', globals())
@@ -28,38 +28,48 @@ if _descriptor._USE_C_DESCRIPTORS == False:
   DESCRIPTOR._serialized_options = b'Z+holdfast.example/holdfast/api/v1;holdfastv1'
   _WHOAMIRESPONSE_QUOTASENTRY._options = None
   _WHOAMIRESPONSE_QUOTASENTRY._serialized_options = b'8\001'
-  _HISTORYEVENTKIND._serialized_start=1656
-  _HISTORYEVENTKIND._serialized_end=2055
-  _WATCHEVENTKIND._serialized_start=2058
-  _WATCHEVENTKIND._serialized_end=2252
-  _INSPECTREQUEST._serialized_start=151
-  _INSPECTREQUEST._serialized_end=216
-  _INSPECTRESPONSE._serialized_start=218
-  _INSPECTRESPONSE._serialized_end=317
-  _HISTORYEVENT._serialized_start=320
-  _HISTORYEVENT._serialized_end=693
-  _LISTREQUEST._serialized_start=695
-  _LISTREQUEST._serialized_end=768
-  _LISTRESPONSE._serialized_start=770
-  _LISTRESPONSE._serialized_end=821
-  _WATCHREQUEST._serialized_start=823
-  _WATCHREQUEST._serialized_end=887
-  _WATCHEVENT._serialized_start=890
-  _WATCHEVENT._serialized_end=1161
-  _WATCHRESPONSE._serialized_start=1163
-  _WATCHRESPONSE._serialized_end=1219
-  _CHECKTOKENREQUEST._serialized_start=1221
-  _CHECKTOKENREQUEST._serialized_end=1295
-  _CHECKTOKENRESPONSE._serialized_start=1297
-  _CHECKTOKENRESPONSE._serialized_end=1357
-  _WHOAMIREQUEST._serialized_start=1359
-  _WHOAMIREQUEST._serialized_end=1374
-  _RIGHT._serialized_start=1376
-  _RIGHT._serialized_end=1435
-  _WHOAMIRESPONSE._serialized_start=1438
-  _WHOAMIRESPONSE._serialized_end=1653
-  _WHOAMIRESPONSE_QUOTASENTRY._serialized_start=1608
-  _WHOAMIRESPONSE_QUOTASENTRY._serialized_end=1653
-  _LOCKSERVICE._serialized_start=2255
-  _LOCKSERVICE._serialized_end=2970
+  _HOLDEVENT._serialized_start=2446
+  _HOLDEVENT._serialized_end=2602
+  _HISTORYEVENTKIND._serialized_start=2605
+  _HISTORYEVENTKIND._serialized_end=3004
+  _WATCHEVENTKIND._serialized_start=3007
+  _WATCHEVENTKIND._serialized_end=3201
+  _HOLDREQUEST._serialized_start=152
+  _HOLDREQUEST._serialized_end=559
+  _HOLDRESPONSE._serialized_start=562
+  _HOLDRESPONSE._serialized_end=858
+  _RELEASEHOLDREQUEST._serialized_start=860
+  _RELEASEHOLDREQUEST._serialized_end=916
+  _RELEASEHOLDRESPONSE._serialized_start=918
+  _RELEASEHOLDRESPONSE._serialized_end=939
+  _INSPECTREQUEST._serialized_start=941
+  _INSPECTREQUEST._serialized_end=1006
+  _INSPECTRESPONSE._serialized_start=1008
+  _INSPECTRESPONSE._serialized_end=1107
+  _HISTORYEVENT._serialized_start=1110
+  _HISTORYEVENT._serialized_end=1483
+  _LISTREQUEST._serialized_start=1485
+  _LISTREQUEST._serialized_end=1558
+  _LISTRESPONSE._serialized_start=1560
+  _LISTRESPONSE._serialized_end=1611
+  _WATCHREQUEST._serialized_start=1613
+  _WATCHREQUEST._serialized_end=1677
+  _WATCHEVENT._serialized_start=1680
+  _WATCHEVENT._serialized_end=1951
+  _WATCHRESPONSE._serialized_start=1953
+  _WATCHRESPONSE._serialized_end=2009
+  _CHECKTOKENREQUEST._serialized_start=2011
+  _CHECKTOKENREQUEST._serialized_end=2085
+  _CHECKTOKENRESPONSE._serialized_start=2087
+  _CHECKTOKENRESPONSE._serialized_end=2147
+  _WHOAMIREQUEST._serialized_start=2149
+  _WHOAMIREQUEST._serialized_end=2164
+  _RIGHT._serialized_start=2166
+  _RIGHT._serialized_end=2225
+  _WHOAMIRESPONSE._serialized_start=2228
+  _WHOAMIRESPONSE._serialized_end=2443
+  _WHOAMIRESPONSE_QUOTASENTRY._serialized_start=2398
+  _WHOAMIRESPONSE_QUOTASENTRY._serialized_end=2443
+  _LOCKSERVICE._serialized_start=3204
+  _LOCKSERVICE._serialized_end=3919
 # @@protoc_insertion_point(module_scope)

@@ -21,6 +21,12 @@ HISTORY_EVENT_KIND_STORE_DATA_LOSS: HistoryEventKind
 HISTORY_EVENT_KIND_STORE_DOWN: HistoryEventKind
 HISTORY_EVENT_KIND_STORE_UP: HistoryEventKind
 HISTORY_EVENT_KIND_UNSPECIFIED: HistoryEventKind
+HOLD_EVENT_DRAINING: HoldEvent
+HOLD_EVENT_GRANTED: HoldEvent
+HOLD_EVENT_LOST: HoldEvent
+HOLD_EVENT_RELEASED: HoldEvent
+HOLD_EVENT_UNSPECIFIED: HoldEvent
+HOLD_EVENT_VALID: HoldEvent
 WATCH_EVENT_KIND_GAP: WatchEventKind
 WATCH_EVENT_KIND_GRANTED: WatchEventKind
 WATCH_EVENT_KIND_LOST: WatchEventKind
@@ -74,6 +80,56 @@ class HistoryEvent(_message.Message):
     traceparent: str
     def __init__(self, kind: _Optional[_Union[HistoryEventKind, str]] = ..., age: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., loss_reason: _Optional[_Union[_types_pb2.LossReason, str]] = ..., owner_fingerprint: _Optional[str] = ..., hold_id: _Optional[str] = ..., fencing_token: _Optional[int] = ..., note: _Optional[str] = ..., traceparent: _Optional[str] = ..., client_name: _Optional[str] = ..., held_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., principal: _Optional[str] = ..., client: _Optional[_Union[_types_pb2.ClientInfo, _Mapping]] = ...) -> None: ...
 
+class HoldRequest(_message.Message):
+    __slots__ = ["command_id", "key", "lease", "limit", "max_hold", "min_hold", "mode", "namespace", "note", "ordering", "process", "traceparent", "wait"]
+    COMMAND_ID_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    LEASE_FIELD_NUMBER: _ClassVar[int]
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
+    MAX_HOLD_FIELD_NUMBER: _ClassVar[int]
+    MIN_HOLD_FIELD_NUMBER: _ClassVar[int]
+    MODE_FIELD_NUMBER: _ClassVar[int]
+    NAMESPACE_FIELD_NUMBER: _ClassVar[int]
+    NOTE_FIELD_NUMBER: _ClassVar[int]
+    ORDERING_FIELD_NUMBER: _ClassVar[int]
+    PROCESS_FIELD_NUMBER: _ClassVar[int]
+    TRACEPARENT_FIELD_NUMBER: _ClassVar[int]
+    WAIT_FIELD_NUMBER: _ClassVar[int]
+    command_id: str
+    key: str
+    lease: _duration_pb2.Duration
+    limit: int
+    max_hold: _duration_pb2.Duration
+    min_hold: _duration_pb2.Duration
+    mode: _types_pb2.Mode
+    namespace: str
+    note: str
+    ordering: _types_pb2.Ordering
+    process: _session_pb2.ClientProcess
+    traceparent: str
+    wait: _duration_pb2.Duration
+    def __init__(self, namespace: _Optional[str] = ..., key: _Optional[str] = ..., wait: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., lease: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., max_hold: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., min_hold: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., mode: _Optional[_Union[_types_pb2.Mode, str]] = ..., limit: _Optional[int] = ..., ordering: _Optional[_Union[_types_pb2.Ordering, str]] = ..., note: _Optional[str] = ..., traceparent: _Optional[str] = ..., process: _Optional[_Union[_session_pb2.ClientProcess, _Mapping]] = ..., command_id: _Optional[str] = ...) -> None: ...
+
+class HoldResponse(_message.Message):
+    __slots__ = ["direct", "drain_limit", "event", "fencing_token", "handle", "loss_reason", "max_hold_end", "validity"]
+    DIRECT_FIELD_NUMBER: _ClassVar[int]
+    DRAIN_LIMIT_FIELD_NUMBER: _ClassVar[int]
+    EVENT_FIELD_NUMBER: _ClassVar[int]
+    FENCING_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    HANDLE_FIELD_NUMBER: _ClassVar[int]
+    LOSS_REASON_FIELD_NUMBER: _ClassVar[int]
+    MAX_HOLD_END_FIELD_NUMBER: _ClassVar[int]
+    VALIDITY_FIELD_NUMBER: _ClassVar[int]
+    direct: bool
+    drain_limit: _duration_pb2.Duration
+    event: HoldEvent
+    fencing_token: int
+    handle: str
+    loss_reason: _types_pb2.LossReason
+    max_hold_end: _duration_pb2.Duration
+    validity: _duration_pb2.Duration
+    def __init__(self, event: _Optional[_Union[HoldEvent, str]] = ..., validity: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., fencing_token: _Optional[int] = ..., handle: _Optional[str] = ..., direct: bool = ..., max_hold_end: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., drain_limit: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., loss_reason: _Optional[_Union[_types_pb2.LossReason, str]] = ...) -> None: ...
+
 class InspectRequest(_message.Message):
     __slots__ = ["history", "key", "namespace"]
     HISTORY_FIELD_NUMBER: _ClassVar[int]
@@ -107,6 +163,18 @@ class ListResponse(_message.Message):
     KEYS_FIELD_NUMBER: _ClassVar[int]
     keys: _containers.RepeatedCompositeFieldContainer[_requests_pb2.KeyState]
     def __init__(self, keys: _Optional[_Iterable[_Union[_requests_pb2.KeyState, _Mapping]]] = ...) -> None: ...
+
+class ReleaseHoldRequest(_message.Message):
+    __slots__ = ["command_id", "handle"]
+    COMMAND_ID_FIELD_NUMBER: _ClassVar[int]
+    HANDLE_FIELD_NUMBER: _ClassVar[int]
+    command_id: str
+    handle: str
+    def __init__(self, handle: _Optional[str] = ..., command_id: _Optional[str] = ...) -> None: ...
+
+class ReleaseHoldResponse(_message.Message):
+    __slots__ = []
+    def __init__(self) -> None: ...
 
 class Right(_message.Message):
     __slots__ = ["actions", "namespace", "prefix"]
@@ -182,6 +250,9 @@ class WhoAmIResponse(_message.Message):
     quotas: _containers.ScalarMap[str, int]
     rights: _containers.RepeatedCompositeFieldContainer[Right]
     def __init__(self, principal: _Optional[str] = ..., credential: _Optional[str] = ..., has_policy: bool = ..., rights: _Optional[_Iterable[_Union[Right, _Mapping]]] = ..., quotas: _Optional[_Mapping[str, int]] = ...) -> None: ...
+
+class HoldEvent(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = []
 
 class HistoryEventKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []
