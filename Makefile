@@ -8,6 +8,8 @@ SHELL := bash
 .DEFAULT_GOAL := help
 # ctest's slots: see tests/schedule.txt.
 JOBS := $(shell echo $$((7 * $$(nproc))))
+PYTEST := /usr/bin/python3 -B -m pytest
+PYTHON := PYTHONPATH=tests:build/python /usr/bin/python3 -B
 SEEDS ?= 10000
 LIBRARY_SEEDS ?= 30
 FAILOVERS ?= 50
@@ -89,13 +91,12 @@ sim: ## the simulator, over SEEDS random schedules
 test-upgrade: ## the previous release's CLI, data and daemon against today's
 	@scripts/install-deps build test
 	@scripts/build dev holdfastd holdfast holdfast_python_stubs
-	@previous=$$(scripts/build-previous); HOLDFAST_PREVIOUS_BIN=$$previous PYTHONPATH=tests/e2e:build/python \
-	  /usr/bin/python3 -B -m pytest -q -p no:cacheprovider -p conftest --rootdir=tests/upgrade tests/upgrade
+	@previous=$$(scripts/build-previous); HOLDFAST_PREVIOUS_BIN=$$previous $(PYTEST) -q tests/upgrade
 
 test-versions: ## conformance on newer Redis, Valkey, etcd and PostgreSQL; exclusion of other lock libraries
 	@scripts/install-deps build test
 	@scripts/build dev holdfastd holdfast holdfast_python_stubs conformance services
-	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B -m pytest -v -p no:cacheprovider tests/versions
+	@$(PYTEST) -v tests/versions
 
 test-console: build ## drive the web console in Chromium
 	@scripts/install-deps test console
@@ -105,16 +106,16 @@ test-monitoring: ## check the alerts and the dashboard against a real Prometheus
 	@scripts/install-deps build test monitoring
 	@scripts/build dev holdfastd holdfast_python_stubs
 	@promtool test rules deploy/monitoring/alerts_test.yaml
-	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B -m pytest -v -p no:cacheprovider tests/monitoring
-	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B tests/monitoring/scrape_time.py
+	@$(PYTEST) -v tests/monitoring
+	@$(PYTHON) tests/monitoring/scrape_time.py
 
 test-kubernetes: $(if $(HOLDFAST_BIN),,image) ## run the image in real pods; HOLDFAST_BIN=build/bin skips its build
-	@tests/kubernetes/with-cluster /usr/bin/python3 -B -m pytest -v -p no:cacheprovider tests/kubernetes
+	@tests/kubernetes/with-cluster $(PYTEST) -v tests/kubernetes
 
 soak: ## lock ever-new keys on every store for MINUTES=10; nothing may grow
 	@scripts/install-deps build test
 	@scripts/build dev holdfastd holdfast_python_stubs
-	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B tests/soak/soak.py --minutes='$(MINUTES)'
+	@$(PYTHON) tests/soak/soak.py --minutes='$(MINUTES)'
 
 mutation: ## plant small faults one at a time; the tests must catch each
 	@scripts/install-deps build test
@@ -134,7 +135,7 @@ torture: ## break real stores and daemons, and check that no key has two holders
 	@tests/torture/search/run sentinel cluster --seeds=1-$(SEQUENCES)
 	@tests/torture/search/run address valkey redlock redlock-5 --seeds=1-$$(($(SEQUENCES) / 6 + 1))
 	@tests/torture/search/run etcd zookeeper postgres postgres-sync pgbouncer --seeds=1-$$(($(SEQUENCES) / 6 + 1))
-	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B tests/torture/mixed.py
+	@$(PYTHON) tests/torture/mixed.py
 	@/usr/bin/python3 tests/torture/torture.py --failovers='$(FAILOVERS)' --replication=async --replication=acked:1 --replication=acked:2 --partitions=5 --leader-deaths=10
 
 bench: export HOLDFAST_BIN = build-dist/tree/bin
@@ -144,13 +145,13 @@ bench: ## the benchmarks
 	@scripts/build-dist tree
 	@build/bin/bench/speed_bench --json build/speed.json $(if $(COMPARE),--compare='$(COMPARE)')
 	@for program in build/bin/bench/{scripts,stall,http,instructions,engine_instructions}_bench; do $$program; done
-	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B tests/bench/tenants/isolation.py
+	@$(PYTHON) tests/bench/tenants/isolation.py
 	@/usr/bin/python3 tests/bench/peers/consensus.py
 	@/usr/bin/python3 tests/bench/peers/compare.py
 	@/usr/bin/python3 -B tests/bench/postgres/compare.py
 	@/usr/bin/python3 tests/bench/peers/libraries.py
-	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B tests/bench/peers/sidecars.py
-	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B tests/bench/peers/many_daemons.py
+	@$(PYTHON) tests/bench/peers/sidecars.py
+	@$(PYTHON) tests/bench/peers/many_daemons.py
 
 bench-instructions: ## whether a hot path costs more instructions than it did
 	@scripts/install-deps build test bench
@@ -189,7 +190,7 @@ check-release: dist ## the end-to-end, library, upgrade and fault suites on the 
 
 check-dist: dist static ## use the artifacts on a bare glibc, in an empty root, in an empty venv and in an empty npm project
 	@scripts/install-deps test python
-	@PYTHONPATH=tests/e2e /usr/bin/python3 -B -m pytest -v -p no:cacheprovider tests/dist
+	@$(PYTEST) -v tests/dist
 
 image: ## the container image, without Docker
 	@scripts/build-dist tree
@@ -208,7 +209,7 @@ check-deploy: ## check deploy/, and install the manifests and the chart on a rea
 	@scripts/install-deps build test deploy
 	@scripts/build dev holdfastd holdfast holdfast_python_stubs
 	@scripts/check-deploy
-	@PYTHONPATH=tests/e2e:build/python /usr/bin/python3 -B -m pytest -v -p no:cacheprovider tests/deploy
+	@$(PYTEST) -v tests/deploy
 
 clean: ## remove what was built (not .deps)
 	@rm -rf build build-debug build-release build-dist build-static build-arm64 build-asan build-tsan build-fuzz build-clang build-macos

@@ -4,7 +4,7 @@
 //
 //   ServeUnary(queue, &Methods::RequestDrain, RpcRule::kAdmin, handler);
 //
-// Under a policy, an RPC that states none is denied to everybody. tests/e2e/access_table_test.py
+// Under a policy, an RPC that states none is denied to everybody. tests/e2e/access/access_table_test.py
 // fails for it, too.
 #pragma once
 

@@ -5,8 +5,8 @@ import pathlib
 
 import pytest
 
-from support.access import PolicyFile, by_token, rule, token_of
-from support.daemon import Daemon
+from framework.access import PolicyFile, by_token, rule, token_of
+from framework.daemon import Daemon
 
 
 @pytest.fixture

@@ -11,10 +11,10 @@ from holdfast.v1 import types_pb2
 
 from daemon_calls import await_free, await_waiter, cli, state
 from drivers import Client, Driver
+from framework.daemon import Daemon
+from framework.redis_server import RedisServer
+from framework.waiting import TIMEOUT, stays, until
 from holding_relay import HoldingRelay
-from support.daemon import Daemon
-from support.redis_server import RedisServer
-from support.waiting import TIMEOUT, stays, until
 
 LONG = 20_000
 

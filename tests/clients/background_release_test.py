@@ -8,7 +8,7 @@ import pytest
 
 from daemon_calls import await_free, cli, state
 from drivers import Client, Driver
-from support.waiting import TIMEOUT, stays, until
+from framework.waiting import TIMEOUT, stays, until
 
 # No session expires while the relay holds its pings back.
 BACKGROUND = {"background_release": True, "ttl_ms": 60_000}

@@ -12,9 +12,9 @@ import pytest
 
 from counter_test import Counter
 from daemon_calls import await_free, await_waiter, state
-from support.daemon import Daemon
-from support.redis_server import RedisServer
-from support.waiting import TIMEOUT, stays, until
+from framework.daemon import Daemon
+from framework.redis_server import RedisServer
+from framework.waiting import TIMEOUT, stays, until
 
 MINUTE = 60_000
 

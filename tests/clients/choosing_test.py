@@ -6,11 +6,11 @@ import contextlib
 import pytest
 
 from daemon_calls import await_free, await_waiter, state
+from framework.daemon import Daemon
+from framework.redis_server import RedisServer
+from framework.relay import Relay
+from framework.waiting import TIMEOUT, stays, until
 from holding_relay import HoldingRelay
-from support.daemon import Daemon
-from support.redis_server import RedisServer
-from support.relay import Relay
-from support.waiting import TIMEOUT, stays, until
 
 MINUTE = 60_000
 

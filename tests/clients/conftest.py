@@ -8,12 +8,10 @@ import pytest
 
 from drivers import LANGUAGES, WINDOWS, Driver
 from fake_daemon import FakeDaemon
+from framework.daemon import Daemon
+from framework.redis_server import RedisServer
+from framework.relay import Relay
 from holding_relay import HoldingRelay
-from support.daemon import Daemon
-from support.redis_server import RedisServer
-from support.relay import Relay
-
-pytest_plugins = ["support.fixtures"]
 
 
 def pytest_configure(config):

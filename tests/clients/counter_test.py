@@ -7,9 +7,9 @@ import threading
 import time
 
 from drivers import LANGUAGES, Client, Driver
-from support.daemon import Daemon
-from support.sentinel_group import SentinelGroup
-from support.waiting import until
+from framework.daemon import Daemon
+from framework.sentinel_group import SentinelGroup
+from framework.waiting import until
 
 
 class Counter:

@@ -6,8 +6,8 @@ import subprocess
 import grpc
 from holdfast.v1 import lock_pb2, lock_pb2_grpc
 
-from support.daemon import BIN
-from support.waiting import TIMEOUT, until
+from framework.daemon import BIN
+from framework.waiting import TIMEOUT, until
 
 
 def cli(daemon, *arguments):

@@ -10,7 +10,7 @@ import pathlib
 import subprocess
 import threading
 
-from support.waiting import TIMEOUT
+from framework.waiting import TIMEOUT
 
 HERE = pathlib.Path(__file__).resolve().parent
 LANGUAGES = os.environ["LANGS"].split()

@@ -9,10 +9,10 @@ import pytest
 from google.protobuf.duration_pb2 import Duration
 
 import fake_daemon
-from support.daemon import Daemon
-from support.redis_server import RedisServer
-from support.relay import Relay
-from support.waiting import TIMEOUT, boot_now, boot_to, stays, until
+from framework.daemon import Daemon
+from framework.redis_server import RedisServer
+from framework.relay import Relay
+from framework.waiting import TIMEOUT, boot_now, boot_to, stays, until
 
 SESSIONS = {"default": {}, "grace": {"reconnect_grace_ms": 2000}, "release on disconnect": {"release_on_disconnect": True}}
 PREFACE, FRAME_HEADER, DATA, END_STREAM = 24, 9, 0, 1  # of HTTP/2

@@ -14,7 +14,7 @@ import grpc
 from google.protobuf.duration_pb2 import Duration
 from holdfast.v1 import lock_pb2, lock_pb2_grpc, requests_pb2, session_pb2, types_pb2
 
-from support.waiting import boot_now
+from framework.waiting import boot_now
 
 MARGIN = Duration(nanos=10_000_000)
 MINUTE = Duration(seconds=60)

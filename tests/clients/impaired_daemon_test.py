@@ -6,10 +6,10 @@ import contextlib
 import pytest
 
 from daemon_calls import await_waiter, state
-from support.daemon import Daemon
-from support.redis_server import RedisServer
-from support.relay import Relay
-from support.waiting import TIMEOUT, stays
+from framework.daemon import Daemon
+from framework.redis_server import RedisServer
+from framework.relay import Relay
+from framework.waiting import TIMEOUT, stays
 
 HOUR_MS = 3_600_000
 

@@ -5,9 +5,9 @@ import pytest
 from holdfast.v1 import requests_pb2
 
 from daemon_calls import await_waiter
-from support.access import PolicyFile, by_token, rule, token_of
-from support.daemon import Daemon
-from support.waiting import TIMEOUT, until
+from framework.access import PolicyFile, by_token, rule, token_of
+from framework.daemon import Daemon
+from framework.waiting import TIMEOUT, until
 
 
 def summary(client, key):

@@ -6,10 +6,10 @@ import signal
 import pytest
 
 from daemon_calls import await_free, await_waiter, cli, state
-from support.access import PolicyFile, by_token, rule, token_of
-from support.daemon import Daemon
-from support.redis_server import RedisServer
-from support.waiting import TIMEOUT, stays, until
+from framework.access import PolicyFile, by_token, rule, token_of
+from framework.daemon import Daemon
+from framework.redis_server import RedisServer
+from framework.waiting import TIMEOUT, stays, until
 
 
 def await_term(client, number, loop="e"):

@@ -11,10 +11,10 @@ import pytest
 
 from counter_test import Counter
 from daemon_calls import await_free, await_waiter, state
-from support.daemon import Daemon
-from support.ports import free_ports
-from support.process import Program
-from support.waiting import until
+from framework.daemon import Daemon
+from framework.ports import free_ports
+from framework.process import Program
+from framework.waiting import until
 
 MANUAL = (pathlib.Path(__file__).resolve().parents[2] / "docs/deploy.md").read_text()
 

@@ -7,7 +7,7 @@ import signal
 import pytest
 
 from daemon_calls import await_free, state
-from support.daemon import Daemon
+from framework.daemon import Daemon
 
 pytestmark = pytest.mark.skipif("HOLDFAST_PREVIOUS_BIN" not in os.environ, reason="needs the previous release")
 

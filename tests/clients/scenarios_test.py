@@ -12,10 +12,10 @@ import pytest
 from holdfast.v1 import lock_pb2_grpc
 
 from daemon_calls import await_waiter, cli, state
-from support.certificates import Authority
-from support.daemon import Daemon
-from support.redis_server import RedisServer
-from support.waiting import TIMEOUT, until
+from framework.certificates import Authority
+from framework.daemon import Daemon
+from framework.redis_server import RedisServer
+from framework.waiting import TIMEOUT, until
 
 LONG = 20_000
 

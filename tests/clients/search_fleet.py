@@ -8,9 +8,9 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Executor
 
-from support.daemon import Daemon
-from support.redis_server import RedisServer
-from support.relay import Relay
+from framework.daemon import Daemon
+from framework.redis_server import RedisServer
+from framework.relay import Relay
 
 Fault = Callable[[], contextlib.AbstractContextManager[None]]
 

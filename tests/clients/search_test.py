@@ -16,11 +16,11 @@ from holdfast.v1 import lock_pb2, lock_pb2_grpc
 
 from daemon_calls import state
 from drivers import LANGUAGES, Driver
+from framework.daemon import Daemon
+from framework.process import LASTING_THREAD
+from framework.redis_server import RedisServer
+from framework.waiting import TIMEOUT, until
 from search_fleet import Member, run_episode
-from support.daemon import Daemon
-from support.process import LASTING_THREAD
-from support.redis_server import RedisServer
-from support.waiting import TIMEOUT, until
 
 KEYS = ["a", "b", "c", "d"]
 IS_LONG = "HOLDFAST_LIBRARY_SEEDS" in os.environ

@@ -10,7 +10,7 @@ import pytest
 
 from daemon_calls import await_free, await_waiter, cli, state
 from drivers import HERE, LANGUAGES, Client, Driver
-from support.waiting import TIMEOUT, stays, until
+from framework.waiting import TIMEOUT, stays, until
 
 VECTORS = json.loads((HERE / "handles.json").read_text())
 

@@ -7,10 +7,10 @@ import pytest
 
 from daemon_calls import state
 from drivers import Client
-from support.access import PolicyFile, by_token, rule, token_of
-from support.certificates import Authority
-from support.daemon import Daemon
-from support.waiting import TIMEOUT, stays, until
+from framework.access import PolicyFile, by_token, rule, token_of
+from framework.certificates import Authority
+from framework.daemon import Daemon
+from framework.waiting import TIMEOUT, stays, until
 
 
 def test_release_on_disconnect_excludes_a_reconnect_grace(driver, daemon):

@@ -4,7 +4,7 @@
 import pytest
 
 from fake_daemon import NO_STORE, TOO_OLD
-from support.waiting import TIMEOUT, boot_now, until
+from framework.waiting import TIMEOUT, boot_now, until
 
 SERVING = ["PENDING", "SERVING"]
 

@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from drivers import HERE, LANGUAGES, TASK_ENV
-from support.daemon import Daemon
+from framework.daemon import Daemon
 
 
 @pytest.mark.parametrize("language", LANGUAGES)

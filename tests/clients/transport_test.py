@@ -13,10 +13,10 @@ from holdfast.v1 import requests_pb2
 
 from drivers import Client, Driver
 from fake_daemon import NO_STORE, error
-from support.certificates import Authority
-from support.ports import free_ports
-from support.relay import Relay
-from support.waiting import TIMEOUT, boot_now, until
+from framework.certificates import Authority
+from framework.ports import free_ports
+from framework.relay import Relay
+from framework.waiting import TIMEOUT, boot_now, until
 
 WITH_HOSTS = ("unshare", "--user", "--map-root-user", "--mount", "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"')
 DAY = 86_400

@@ -5,8 +5,8 @@ import pytest
 
 from daemon_calls import await_waiter, state
 from drivers import WINDOWS, Client
-from support.daemon import Daemon
-from support.waiting import TIMEOUT, stays, until
+from framework.daemon import Daemon
+from framework.waiting import TIMEOUT, stays, until
 
 pytestmark = [pytest.mark.windows, pytest.mark.skipif(not WINDOWS, reason="needs tests/platforms/windows")]
 

@@ -9,8 +9,8 @@ import yaml
 
 from chart import CHART
 from cluster import ROOT
-from support.admin_http import fetch
-from support.daemon import Daemon
+from framework.admin_http import fetch
+from framework.daemon import Daemon
 
 SHIPPED = {rule["alert"]: rule for group in yaml.safe_load((ROOT / "deploy/monitoring/alerts.yaml").read_text())["groups"]
            for rule in group["rules"] if "alert" in rule}

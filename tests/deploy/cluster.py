@@ -8,10 +8,10 @@ import pathlib
 import secrets
 import subprocess
 
-from support.etcd_group import EtcdGroup
-from support.ports import free_ports
-from support.process import Program
-from support.waiting import boot_now, boot_to, until
+from framework.etcd_group import EtcdGroup
+from framework.ports import free_ports
+from framework.process import Program
+from framework.waiting import boot_now, boot_to, until
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 

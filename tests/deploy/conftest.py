@@ -9,8 +9,7 @@ import pytest
 
 from chart import Charts
 from cluster import Cluster
-from support.certificates import Authority
-from support.redis_server import RedisServer
+from framework.certificates import Authority
 
 NUMBERS = itertools.count()
 
@@ -38,19 +37,6 @@ def cluster():
 @pytest.fixture(scope="session")
 def charts(tmp_path_factory):
     return Charts(tmp_path_factory.mktemp("charts"))
-
-
-@pytest.fixture
-def folder():
-    # Shorter than tmp_path, because the path of a Unix socket is limited.
-    with tempfile.TemporaryDirectory(prefix="holdfast-") as path:
-        yield path
-
-
-@pytest.fixture
-def redis_server(folder):
-    with RedisServer(folder) as server:
-        yield server
 
 
 @pytest.fixture

@@ -11,9 +11,9 @@ import yaml
 
 from chart import CHART, as_released
 from cluster import ROOT
+from framework.cli import holdfast
+from framework.daemon import BIN
 from pod_runner import PodRunner, check_probes, daemon_of
-from support.cli import holdfast
-from support.daemon import BIN
 
 STORE = "--set=store.url=redis://redis:6379/0"
 TLS = "--set=central.tls.secretName=holdfast-tls"

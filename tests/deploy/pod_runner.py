@@ -8,10 +8,10 @@ import re
 import urllib.error
 import urllib.request
 
-from support.daemon import BIN
-from support.ports import free_ports
-from support.process import Program
-from support.waiting import until
+from framework.daemon import BIN
+from framework.ports import free_ports
+from framework.process import Program
+from framework.waiting import until
 
 PROBES = ("startupProbe", "readinessProbe", "livenessProbe")
 

@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from cluster import ROOT
-from support.daemon import BIN
+from framework.daemon import BIN
 
 HASH = "2c26b46b68ffc68ff99b453c1d30413413422d706483bfa0f98a5e886266e7ae"
 POLICY = f"""\

@@ -9,8 +9,8 @@ import pytest
 import yaml
 
 from chart import CHART, as_released, pod_in
+from framework.daemon import BIN
 from pod_runner import daemon_of
-from support.daemon import BIN
 from workload import names
 
 DIGEST = "sha256:" + "ab" * 32

@@ -9,14 +9,14 @@ import urllib.request
 
 import pytest
 
+from framework.certificates import Authority
+from framework.etcd_group import EtcdGroup
+from framework.ports import free_ports
+from framework.postgres_server import PostgresServer
+from framework.process import Program
+from framework.redis_server import RedisServer
+from framework.zookeeper_group import ZooKeeperGroup
 from release import ARCHIVE, DIST, MACHINE, ROOT, SYSROOT, VERSION, in_root
-from support.certificates import Authority
-from support.etcd_group import EtcdGroup
-from support.ports import free_ports
-from support.postgres_server import PostgresServer
-from support.process import Program
-from support.redis_server import RedisServer
-from support.zookeeper_group import ZooKeeperGroup
 
 GLIBC_FILES = ["ld-*", "libc.*", "libm.*", "libdl.*", "librt.*", "libpthread.*", "libresolv.*", "libnss_files.*"]
 ADDRESS = "unix:///tmp/holdfast.sock"

@@ -7,10 +7,10 @@ import subprocess
 
 import pytest
 
+from framework.certificates import Authority
+from framework.ports import free_ports
+from framework.process import Program
 from release import DIST, STATIC_ARCHIVE, in_root
-from support.certificates import Authority
-from support.ports import free_ports
-from support.process import Program
 
 
 @pytest.fixture

@@ -23,7 +23,7 @@ if(protos)
 endif()
 
 function(e2e_test name)
-  add_test(NAME e2e_${name} COMMAND ${HOLDFAST_PYTHON} -m pytest -q --maxfail=3 -p no:cacheprovider ${ARGN})
+  add_test(NAME e2e_${name} COMMAND ${HOLDFAST_PYTHON} -m pytest -q --maxfail=3 ${ARGN})
   holdfast_test_properties(e2e_${name} LABEL e2e
     ENVIRONMENT PYTHONPATH=${python_stubs} PYTHONDONTWRITEBYTECODE=1)
 endfunction()
@@ -33,7 +33,7 @@ set(serial_cancel runs_out_around_its_grant)
 # quick_NAME selects the cases that `make check` runs, as e2e_NAME_quick.
 set(quick_resume "(costs_nothing or at_another_daemon or keeps_waiting or not_named) and (memory or redis)")
 
-file(GLOB files CONFIGURE_DEPENDS *_test.py)
+file(GLOB files CONFIGURE_DEPENDS */*_test.py)
 foreach(file IN LISTS files)
   get_filename_component(name ${file} NAME_WE)
   string(REGEX REPLACE "_test$" "" name ${name})

@@ -1,49 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
 """Fixtures: every test has servers of its own, in a folder of its own, and none is left behind."""
 
-import contextlib
-import tempfile
-
 import pytest
 
-from support.daemon import Daemon
-from support.jobs import Jobs
-from support.raw_session import RawSession
-from support.redis_server import RedisServer
-from support.stores import running_store
-from support.unary_client import UnaryClient
-
-pytest_plugins = ["support.failure_report"]
-
-
-def pytest_configure(config):
-    config.addinivalue_line("markers", "timed: asserts a limit of under 5 s, so ctest runs it when the cores are free")
-
-
-@pytest.fixture
-def folder():
-    # Short, because the path of a Unix socket is.
-    with tempfile.TemporaryDirectory(prefix="holdfast-") as path:
-        yield path
-
-
-@pytest.fixture
-def stack(folder):
-    """Closes what a test has started, before its folder is removed."""
-    with contextlib.ExitStack() as exits:
-        yield exits
+from framework.daemon import Daemon
+from framework.jobs import Jobs
+from framework.raw_session import RawSession
+from framework.stores import running_store
+from framework.unary_client import UnaryClient
 
 
 @pytest.fixture
 def memory(folder):
     """An embedded store's URL, with a state folder that a restart finds again."""
     return f"memory:{folder}/state"
-
-
-@pytest.fixture
-def redis_server(folder):
-    with RedisServer(folder) as server:
-        yield server
 
 
 @pytest.fixture(params=["memory", "redis"])

@@ -5,10 +5,8 @@ import contextlib
 
 import pytest
 
+from framework.daemon import Daemon
 from harness import Counter
-from support.daemon import Daemon
-
-pytest_plugins = ["support.fixtures"]
 
 
 @pytest.fixture

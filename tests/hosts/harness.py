@@ -13,8 +13,8 @@ import subprocess
 import threading
 import urllib.parse
 
-from support.process import Program
-from support.waiting import until
+from framework.process import Program
+from framework.waiting import until
 
 HERE = pathlib.Path(__file__).resolve().parent
 TIMEOUT = 60

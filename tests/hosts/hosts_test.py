@@ -8,10 +8,10 @@ import subprocess
 
 import pytest
 
+from framework.daemon import BIN
+from framework.redis_server import RedisServer
+from framework.waiting import until
 from harness import Callers, Instance, status, variants
-from support.daemon import BIN
-from support.redis_server import RedisServer
-from support.waiting import until
 
 
 @pytest.fixture(params=variants())

@@ -9,9 +9,9 @@ import subprocess
 
 import pytest
 
+from framework.jobs import Jobs
+from framework.waiting import process_ends
 from harness import HERE
-from support.jobs import Jobs
-from support.waiting import process_ends
 
 pytestmark = pytest.mark.skipif("opentofu" not in os.environ["HOSTS"].split(), reason="HOSTS leaves out opentofu")
 

@@ -9,8 +9,8 @@ import time
 
 import pytest
 
+from framework.waiting import until
 from harness import TIMEOUT, Instance, status
-from support.waiting import until
 
 pytestmark = pytest.mark.skipif("aspnetcore" not in os.environ["HOSTS"].split(), reason="the host was not named")
 SUBMIT = ("POST", "/orders/1")

@@ -8,12 +8,12 @@ from contextlib import ExitStack
 
 import pytest
 
+from framework.http_api import Api
+from framework.ports import free_ports
+from framework.process import Program
+from framework.redis_server import RedisServer
+from framework.waiting import boot_now, boot_to, until
 from harness import HERE, TIMEOUT
-from support.http_api import Api
-from support.ports import free_ports
-from support.process import Program
-from support.redis_server import RedisServer
-from support.waiting import boot_now, boot_to, until
 
 pytestmark = pytest.mark.skipif("php" not in os.environ["HOSTS"].split(), reason="HOSTS leaves out php")
 

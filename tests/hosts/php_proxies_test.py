@@ -13,14 +13,14 @@ from contextlib import ExitStack, closing, suppress
 
 import pytest
 
+from framework.admin_http import ADMIN, Metrics
+from framework.certificates import Authority
+from framework.http_api import Api
+from framework.ports import free_ports
+from framework.process import Program
+from framework.redis_server import RedisServer
+from framework.waiting import boot_now, boot_to, until
 from harness import HERE, TIMEOUT, Callers, Counter, Instance
-from support.admin_http import ADMIN, Metrics
-from support.certificates import Authority
-from support.http_api import Api
-from support.ports import free_ports
-from support.process import Program
-from support.redis_server import RedisServer
-from support.waiting import boot_now, boot_to, until
 
 pytestmark = pytest.mark.skipif("php" not in os.environ["HOSTS"].split(), reason="HOSTS leaves out php")
 

@@ -8,10 +8,10 @@ from contextlib import ExitStack, closing
 
 import pytest
 
+from framework.cli import holdfast
+from framework.http_api import Api
+from framework.waiting import until
 from harness import TIMEOUT, Callers, Counter, Instance, status
-from support.cli import holdfast
-from support.http_api import Api
-from support.waiting import until
 
 pytestmark = pytest.mark.skipif("php" not in os.environ["HOSTS"].split(), reason="HOSTS leaves out php")
 

@@ -10,10 +10,10 @@ import subprocess
 
 import pytest
 
+from framework.daemon import BIN
+from framework.redis_server import RedisServer
+from framework.waiting import until
 from harness import HERE, Instance, status, variants
-from support.daemon import BIN
-from support.redis_server import RedisServer
-from support.waiting import until
 
 PAGE = (HERE.parents[1] / "docs/recipes.md").read_text()
 SHIP = ("POST", "/orders/1/ship")

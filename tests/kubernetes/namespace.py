@@ -8,7 +8,7 @@ import subprocess
 import time
 import urllib.request
 
-from support.redis_server import RedisServer
+from framework.redis_server import RedisServer
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 NODE = "10.88.0.1"

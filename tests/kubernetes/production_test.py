@@ -6,8 +6,8 @@ import os
 import re
 import shutil
 
+from framework.transcript import Shell, steps
 from namespace import ROOT
-from support.transcript import Shell, steps
 
 PAGE = (ROOT / "docs/production.md").read_text(encoding="utf-8").partition("\n## On Kubernetes")[2]
 

@@ -5,8 +5,8 @@ import contextlib
 import random
 import socket
 
+from framework.relay import Relay
 from namespace import NODE
-from support.relay import Relay
 
 
 @contextlib.contextmanager

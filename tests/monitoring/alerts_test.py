@@ -7,16 +7,16 @@ from types import SimpleNamespace
 
 import pytest
 
+from framework.access import Caller, PolicyFile, refusal, rule
+from framework.admin_http import ADMIN, fetch
+from framework.certificates import Authority, put
+from framework.cli import holdfast
+from framework.daemon import Daemon
+from framework.etcd_group import EtcdGroup
+from framework.raw_session import RawSession
+from framework.redis_server import redis_servers, store_url
+from framework.waiting import boot_now, boot_to, until
 from prometheus_server import MONITORING, RULES, Prometheus
-from support.access import Caller, PolicyFile, refusal, rule
-from support.admin_http import ADMIN, fetch
-from support.certificates import Authority, put
-from support.cli import holdfast
-from support.daemon import Daemon
-from support.etcd_group import EtcdGroup
-from support.raw_session import RawSession
-from support.redis_server import redis_servers, store_url
-from support.waiting import boot_now, boot_to, until
 
 
 def pause(process, seconds):

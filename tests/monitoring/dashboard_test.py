@@ -5,17 +5,16 @@ import json
 import math
 import re
 import subprocess
-import sys
 
 import pytest
 
+from framework.admin_http import ADMIN, Metrics
+from framework.certificates import Authority
+from framework.daemon import Daemon
+from framework.module_process import ModuleProcess
+from framework.raw_session import RawSession
+from framework.waiting import until
 from prometheus_server import MONITORING, Prometheus
-from support.admin_http import ADMIN, Metrics
-from support.certificates import Authority
-from support.daemon import Daemon
-from support.process import Program
-from support.raw_session import RawSession
-from support.waiting import until
 
 DASHBOARD = json.loads((MONITORING / "dashboard.json").read_text(encoding="utf-8"))
 VARIABLES = [variable for variable in DASHBOARD["templating"]["list"] if variable["type"] == "query"]
@@ -32,7 +31,7 @@ def loaded(folder, redis_server):
     certificate, key = Authority(folder).issue("daemon")
     with Daemon(redis_server.url, ADMIN, "--no-grace", f"--tls-cert={certificate}", f"--tls-key={key}",
                 listen=f"unix://{folder}/holdfast.sock") as daemon, RawSession(daemon.address) as session, \
-            Program([sys.executable, "-B", "-m", "support.busy", daemon.address, 16]) as load:
+            ModuleProcess("busy", daemon.address, 16) as load:
         session.acquire("renewed", lease=3, namespace="jobs")
         load.out.wait_for(str.isdigit, 60)
         yield daemon

@@ -6,9 +6,9 @@ import pathlib
 import re
 from urllib.parse import urlencode, urlsplit
 
-from support.admin_http import fetch
-from support.process import Program
-from support.waiting import until
+from framework.admin_http import fetch
+from framework.process import Program
+from framework.waiting import until
 
 MONITORING = pathlib.Path(__file__).resolve().parents[2] / "deploy/monitoring"
 RULES = (MONITORING / "alerts.yaml").read_text(encoding="utf-8")

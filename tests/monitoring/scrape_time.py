@@ -4,10 +4,10 @@
 import statistics
 import tempfile
 
-from support.admin_http import ADMIN, Metrics, fetch
-from support.daemon import Daemon
-from support.raw_session import RawSession
-from support.waiting import boot_now
+from framework.admin_http import ADMIN, Metrics, fetch
+from framework.daemon import Daemon
+from framework.raw_session import RawSession
+from framework.waiting import boot_now
 
 HOLDS = 100_000
 BATCH = 1000

@@ -9,13 +9,13 @@ from urllib.parse import urlsplit
 import grpc
 import pytest
 
+from framework.admin_http import ADMIN
+from framework.channels import channel_to
+from framework.cli import holdfast
+from framework.daemon import Daemon
+from framework.raw_session import RawSession
+from framework.waiting import stays, until
 from prometheus_server import Prometheus
-from support.admin_http import ADMIN
-from support.channels import channel_to
-from support.cli import holdfast
-from support.daemon import Daemon
-from support.raw_session import RawSession
-from support.waiting import stays, until
 
 
 class InPod(grpc.StreamStreamClientInterceptor):

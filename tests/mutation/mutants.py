@@ -20,12 +20,12 @@ HANDOFF = ("redis", "Handoff*")
 DIFFERENTIAL = ("differential", "*")
 LAYOUT = ("redis", "Layout*")
 # A file of tests/e2e.
-RIGHTS = ("e2e", "access_table_test.py")
-ACCESS = ("e2e", "access_paths_test.py")
-DEATH = ("e2e", "death_test.py")
-INPUT = ("e2e", "stream_input_test.py")
-DRAIN = ("e2e", "drain_test.py")
-DAEMONS = ("e2e", "other_daemons_test.py")
+RIGHTS = ("e2e", "access/access_table_test.py")
+ACCESS = ("e2e", "access/access_paths_test.py")
+DEATH = ("e2e", "sessions/death_test.py")
+INPUT = ("e2e", "sessions/stream_input_test.py")
+DRAIN = ("e2e", "sessions/drain_test.py")
+DAEMONS = ("e2e", "locks/other_daemons_test.py")
 
 MUTANTS = [
     ("admin-rpc-unchecked", RIGHTS, "guarded_service.cc", "rule == RpcRule::kAdmin", "false"),

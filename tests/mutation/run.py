@@ -75,8 +75,8 @@ def seeded_overlap_in(suite: tuple[str, str]) -> str | None:
 
 def e2e_failure_of(tests: str) -> str | None:
     build("holdfastd", "holdfast", "holdfast_python_stubs")
-    code, output = run_test(["env", f"HOLDFAST_BIN={COPY}/build/bin", "PYTHONPATH=tests/e2e:build/python",
-                             "/usr/bin/python3", "-B", "-m", "pytest", "-qx", "-p", "no:cacheprovider", f"tests/e2e/{tests}"])
+    code, output = run_test(["env", f"HOLDFAST_BIN={COPY}/build/bin",
+                             "/usr/bin/python3", "-B", "-m", "pytest", "-qx", f"tests/e2e/{tests}"])
     if code == 0:
         return None
     failed = re.search(r"^FAILED \S+?::(\S+)", output, re.MULTILINE)

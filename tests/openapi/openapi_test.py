@@ -6,12 +6,12 @@ import os
 import re
 import tempfile
 
-import requests
 import schemathesis
 from schemathesis.checks import not_a_server_error
 from schemathesis.specs.openapi.checks import positive_data_acceptance
 
-from support.process import Program
+import requests
+from framework.process import Program
 
 FOLDER = tempfile.TemporaryDirectory(prefix="holdfast-")
 CONFIG = schemathesis.Config.from_dict({

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // What the service over PostgreSQL does when its server crashes, its connection stalls, or other
-// daemons race with it. tests/e2e/postgres_failover_test.py has the promotions.
+// daemons race with it. tests/e2e/stores/postgres_failover_test.py has the promotions.
 #include <gmock/gmock.h>
 
 #include <algorithm>

@@ -9,11 +9,11 @@ import tempfile
 from holdfast.v1 import lock_pb2
 
 import gauges
+from framework.daemon import Daemon
+from framework.measured_daemon import ALLOCATOR
+from framework.unary_client import UnaryClient
+from framework.waiting import boot_now, boot_to
 from stores import STORES
-from support.daemon import Daemon
-from support.measured_daemon import ALLOCATOR
-from support.unary_client import UnaryClient
-from support.waiting import boot_now, boot_to
 from workload import Workload, warm_up
 
 ROUND_SECONDS = 0.5

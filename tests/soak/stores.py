@@ -8,13 +8,13 @@ import pathlib
 import re
 import urllib.request
 
-from support.etcd_group import EtcdGroup
-from support.postgres_server import PostgresServer
-from support.redis_cluster import RedisCluster
-from support.redis_server import RedisServer, store_url
-from support.sentinel_group import SentinelGroup
-from support.waiting import until
-from support.zookeeper_group import ZooKeeperGroup
+from framework.etcd_group import EtcdGroup
+from framework.postgres_server import PostgresServer
+from framework.redis_cluster import RedisCluster
+from framework.redis_server import RedisServer, store_url
+from framework.sentinel_group import SentinelGroup
+from framework.waiting import until
+from framework.zookeeper_group import ZooKeeperGroup
 
 
 def redis_gauges(clients):

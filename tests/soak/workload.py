@@ -8,9 +8,9 @@ import threading
 import grpc
 from holdfast.v1 import lock_pb2, lock_pb2_grpc, types_pb2
 
-from support.raw_session import RawSession
-from support.requests import outcome
-from support.unary_client import UnaryClient
+from framework.raw_session import RawSession
+from framework.requests import outcome
+from framework.unary_client import UnaryClient
 
 HELD_ROUNDS = 3  # over a second, so that the stores begin to watch the key
 LOST_KEYS = 3  # so few that their histories fill during the warm-up

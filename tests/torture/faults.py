@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What happens to the servers. Each fault returns when another one was the primary or leader."""
 
-from support.waiting import boot_now, boot_to, until
+from framework.waiting import boot_now, boot_to, until
 
 HOUR = 3600
 

@@ -12,10 +12,10 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
+from framework.daemon import Daemon
+from framework.process import LASTING_THREAD
+from framework.waiting import boot_now, boot_to, until
 from movers import DefaultMover, Ledger, Mover
-from support.daemon import Daemon
-from support.process import LASTING_THREAD
-from support.waiting import boot_now, boot_to, until
 from topologies import KEYS, TOPOLOGIES
 
 HERE = pathlib.Path(__file__).resolve().parent

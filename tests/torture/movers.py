@@ -5,9 +5,9 @@ import threading
 from collections import Counter
 from contextlib import suppress
 
-from support.raw_session import RawSession
-from support.requests import Refused, outcome
-from support.waiting import boot_now
+from framework.raw_session import RawSession
+from framework.requests import Refused, outcome
+from framework.waiting import boot_now
 
 
 class Ledger:

@@ -10,8 +10,8 @@ import uuid
 
 import redis
 import redis.sentinel
-from support.sentinel_group import NAME
-from support.waiting import boot_now
+from framework.sentinel_group import NAME
+from framework.waiting import boot_now
 
 _UNLOCK = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0"
 
@@ -27,7 +27,7 @@ class PlainHold:
 
 
 class PlainWorkers:
-    """For each key two that want it; as support.workers.Workers otherwise."""
+    """For each key two that want it; as framework.workers.Workers otherwise."""
 
     def __init__(self, sentinels, keys, lease, work, rest, witness):
         self._finder = redis.sentinel.Sentinel([("127.0.0.1", port) for port in sentinels], socket_timeout=1)

@@ -2,12 +2,12 @@
 """Who wants keys under those faults: clients of Holdfast, and those of the lock that most programs have."""
 
 from plain_workers import PlainWorkers
-from support.daemon import Daemon
-from support.raw_session import RawSession
-from support.unary_client import UnaryClient
-from support.wall_clock import WallClock
-from support.witness import Witness
-from support.workers import Workers
+from framework.daemon import Daemon
+from framework.raw_session import RawSession
+from framework.unary_client import UnaryClient
+from framework.wall_clock import WallClock
+from framework.witness import Witness
+from framework.workers import Workers
 
 KEYS = [f"job-{n}" for n in range(20)]  # for each one client of each daemon
 STEADY = 25  # sessions on each daemon that hold one key for good

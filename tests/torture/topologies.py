@@ -6,12 +6,12 @@ from functools import partial
 from types import SimpleNamespace
 
 from faults import Failovers, LeaderDeaths
-from support.etcd_group import EtcdGroup
-from support.redis_cluster import RedisCluster
-from support.redis_server import RedisServer, redis_servers, store_url
-from support.sentinel_group import SentinelGroup
-from support.waiting import boot_now, boot_to, until
-from support.zookeeper_group import ZooKeeperGroup
+from framework.etcd_group import EtcdGroup
+from framework.redis_cluster import RedisCluster
+from framework.redis_server import RedisServer, redis_servers, store_url
+from framework.sentinel_group import SentinelGroup
+from framework.waiting import boot_now, boot_to, until
+from framework.zookeeper_group import ZooKeeperGroup
 
 KEYS = ["a", "b", "c"]
 _STEADY_CLOCK = SimpleNamespace(jump_clock=lambda by: None)

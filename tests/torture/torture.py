@@ -14,15 +14,15 @@ import sys
 import tempfile
 
 _ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path += [str(_ROOT / "tests/e2e"), str(_ROOT / "build/python")]
+sys.path += [str(_ROOT / "tests"), str(_ROOT / "build/python")]
 
 from faults import Failovers, LeaderDeaths, Partitions
 from sides import HoldfastSide, PlainSide
-from support.daemon import Daemon
-from support.etcd_group import EtcdGroup
-from support.sentinel_group import SentinelGroup
-from support.zookeeper_group import ZooKeeperGroup
-from support.waiting import boot_now, boot_to, until
+from framework.daemon import Daemon
+from framework.etcd_group import EtcdGroup
+from framework.sentinel_group import SentinelGroup
+from framework.zookeeper_group import ZooKeeperGroup
+from framework.waiting import boot_now, boot_to, until
 
 LEASE = 5
 # A lock survives an outage of a little over half its lease. The sentinels need 2.5 to 3.5 s for a failover, and 2 to 3 s

@@ -27,10 +27,10 @@ holdfast_test_properties(layout LABEL unit)
 add_test(NAME move_order COMMAND ${HOLDFAST_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/move_order_test.py)
 holdfast_test_properties(move_order LABEL unit)
 
-add_test(NAME version COMMAND ${HOLDFAST_PYTHON} -B -m pytest -q -p no:cacheprovider ${CMAKE_CURRENT_SOURCE_DIR}/version_test.py)
+add_test(NAME version COMMAND ${HOLDFAST_PYTHON} -B -m pytest -q ${CMAKE_CURRENT_SOURCE_DIR}/version_test.py)
 holdfast_test_properties(version LABEL unit)
 
-add_test(NAME stubs COMMAND ${HOLDFAST_PYTHON} -B -m pytest -q -p no:cacheprovider ${CMAKE_CURRENT_SOURCE_DIR}/stubs_test.py)
+add_test(NAME stubs COMMAND ${HOLDFAST_PYTHON} -B -m pytest -q ${CMAKE_CURRENT_SOURCE_DIR}/stubs_test.py)
 holdfast_test_properties(stubs LABEL unit)
 
 add_test(NAME words COMMAND ${HOLDFAST_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/words_test.py)
@@ -39,8 +39,8 @@ holdfast_test_properties(words LABEL unit)
 add_test(NAME engine_parts COMMAND ${HOLDFAST_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/engine_parts_test.py)
 holdfast_test_properties(engine_parts LABEL unit)
 
-add_test(NAME hardening COMMAND ${HOLDFAST_PYTHON} -B -m pytest -q -p no:cacheprovider ${CMAKE_CURRENT_SOURCE_DIR}/hardening_test.py)
+add_test(NAME hardening COMMAND ${HOLDFAST_PYTHON} -B -m pytest -q ${CMAKE_CURRENT_SOURCE_DIR}/hardening_test.py)
 holdfast_test_properties(hardening LABEL unit)
 
-add_test(NAME ecosystems COMMAND ${HOLDFAST_PYTHON} -B -m pytest -q -p no:cacheprovider ${CMAKE_CURRENT_SOURCE_DIR}/ecosystems_test.py)
+add_test(NAME ecosystems COMMAND ${HOLDFAST_PYTHON} -B -m pytest -q ${CMAKE_CURRENT_SOURCE_DIR}/ecosystems_test.py)
 holdfast_test_properties(ecosystems LABEL unit)

@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from support.daemon import BIN
+from framework.daemon import BIN
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 RELEASE = (ROOT / "tests/upgrade/previous-release").read_text().strip()
@@ -60,7 +60,7 @@ def upgraded_tree(tmp_path_factory):
         if (ROOT / path).is_file() and not any(map(pathlib.PurePath(path).match, TODAYS_TESTS)):
             (tree / path).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(ROOT / path, tree / path)
-    suite = [path for path in RELEASED_FILES if path.startswith(("tests/clients/", "tests/e2e/support/")) and not path.endswith(KEPT)]
+    suite = [path for path in RELEASED_FILES if path.startswith(("tests/clients/", "tests/e2e/support/", "tests/framework/")) and not path.endswith(KEPT)]
     extract_release(tree, "README.md", "client/java/README.md", "client/dotnet/README.md", *suite)
     # An application that upgrades changes the version in its pom.xml or project file. Otherwise it would find the old packages, or none.
     subprocess.run([tree / "scripts/set-version"], check=True)

@@ -10,18 +10,18 @@ from contextlib import ExitStack, closing
 
 import pytest
 
-from support.daemon import BIN, Daemon
-from support.etcd_group import EtcdGroup
-from support.postgres_server import PostgresServer
-from support.process import Program
-from support.raw_session import RawSession
-from support.redis_cluster import RedisCluster
-from support.redis_server import RedisServer
-from support.requests import outcome
-from support.unary_client import UnaryClient
-from support.waiting import stays, until
-from support.watcher import Watcher
-from support.zookeeper_group import ZooKeeperGroup
+from framework.daemon import BIN, Daemon
+from framework.etcd_group import EtcdGroup
+from framework.postgres_server import PostgresServer
+from framework.process import Program
+from framework.raw_session import RawSession
+from framework.redis_cluster import RedisCluster
+from framework.redis_server import RedisServer
+from framework.requests import outcome
+from framework.unary_client import UnaryClient
+from framework.waiting import stays, until
+from framework.watcher import Watcher
+from framework.zookeeper_group import ZooKeeperGroup
 
 PREVIOUS = os.environ["HOLDFAST_PREVIOUS_BIN"]
 SERVERS = {"redis": RedisServer, "zookeeper": ZooKeeperGroup, "etcd": EtcdGroup, "postgres": lambda _: PostgresServer()}

@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 import servers
-from support.daemon import BIN
+from framework.daemon import BIN
 
 REDIS_STORES = ["Redis", "RedisBehindSentinel", "RedisCluster", "RedisClusterWhileSlotsMove", "Redlock"]
 CASES = [(name, store) for name, (program, _) in servers.SERVERS.items()

@@ -6,10 +6,10 @@ import contextlib
 import pytest
 
 import servers
-from support.daemon import Daemon
-from support.doctor import assert_names, assert_quiet
-from support.etcd_group import EtcdGroup
-from support.redis_cluster import RedisCluster
+from framework.daemon import Daemon
+from framework.doctor import assert_names, assert_quiet
+from framework.etcd_group import EtcdGroup
+from framework.redis_cluster import RedisCluster
 
 
 @pytest.mark.parametrize("server", ["redis-7", "redis-8", "valkey-9"])

@@ -12,16 +12,16 @@ import pytest
 from holdfast.v1 import types_pb2
 from kazoo.client import KazooClient
 
+from framework.daemon import Daemon
+from framework.etcd_group import EtcdGroup
+from framework.ports import free_ports
+from framework.process import Program
+from framework.redis_server import RedisServer
+from framework.requests import outcome
+from framework.unary_client import UnaryClient
+from framework.waiting import until
+from framework.zookeeper_group import ZooKeeperGroup
 from servers import ROOT
-from support.daemon import Daemon
-from support.etcd_group import EtcdGroup
-from support.ports import free_ports
-from support.process import Program
-from support.redis_server import RedisServer
-from support.requests import outcome
-from support.unary_client import UnaryClient
-from support.waiting import until
-from support.zookeeper_group import ZooKeeperGroup
 
 HERE = ROOT / "tests/versions"
 MODES = {"exclusive": {}, "shared": {"mode": types_pb2.MODE_SHARED}, "permit": {"mode": types_pb2.MODE_PERMIT, "limit": 2}}

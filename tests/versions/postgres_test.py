@@ -9,8 +9,8 @@ import sys
 import pytest
 
 import servers
-from support.daemon import BIN
-from support.postgres_server import PgBouncer, PostgresServer, program
+from framework.daemon import BIN
+from framework.postgres_server import PgBouncer, PostgresServer, program
 
 
 @pytest.fixture
@@ -38,7 +38,7 @@ def test_conformance(newest):
 
 @pytest.mark.parametrize("name", ["postgres", "postgres_fencing", "postgres_failover"])
 def test_end_to_end(newest, name):
-    assert passed(sys.executable, "-B", "-m", "pytest", "-q", "-p", "no:cacheprovider", servers.ROOT / f"tests/e2e/{name}_test.py") >= 10
+    assert passed(sys.executable, "-B", "-m", "pytest", "-q", servers.ROOT / f"tests/e2e/stores/{name}_test.py") >= 10
 
 
 def test_conformance_behind_pgbouncer(monkeypatch):

@@ -6,11 +6,11 @@ import contextlib
 import pytest
 
 import servers
-from support.daemon import Daemon
-from support.raw_session import RawSession
-from support.redis_cluster import RedisCluster
-from support.unary_client import UnaryClient
-from support.waiting import stays
+from framework.daemon import Daemon
+from framework.raw_session import RawSession
+from framework.redis_cluster import RedisCluster
+from framework.unary_client import UnaryClient
+from framework.waiting import stays
 
 
 @pytest.fixture

@@ -15,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 import redis
 
 _ROOT = pathlib.Path(__file__).resolve().parents[3]
-sys.path += [str(_ROOT / "tests/e2e"), str(_ROOT / "build/python"), str(_ROOT / "client/python/src")]
+sys.path += [str(_ROOT / "tests"), str(_ROOT / "build/python"), str(_ROOT / "client/python/src")]
 _NUMBERS = itertools.count()
 
 

@@ -15,14 +15,14 @@ import tempfile
 import threading
 
 _ROOT = pathlib.Path(__file__).resolve().parents[3]
-sys.path.insert(0, str(_ROOT / "tests/e2e"))
+sys.path.insert(0, str(_ROOT / "tests"))
 
 import programs
-from support.daemon import Daemon
-from support.etcd_group import EtcdGroup
-from support.ports import free_ports
-from support.redis_server import RedisServer
-from support.zookeeper_group import ZooKeeperGroup
+from framework.daemon import Daemon
+from framework.etcd_group import EtcdGroup
+from framework.ports import free_ports
+from framework.redis_server import RedisServer
+from framework.zookeeper_group import ZooKeeperGroup
 
 # Name, server, what makes its command line. Where it says 1 ms, that is all that differs: how often it asks for a lock that is taken.
 PEERS = [

@@ -10,13 +10,13 @@ import sys
 import tempfile
 
 _ROOT = pathlib.Path(__file__).resolve().parents[3]
-sys.path += [str(_ROOT / "tests/e2e"), str(_ROOT / "build/python")]
+sys.path += [str(_ROOT / "tests"), str(_ROOT / "build/python")]
 
 from locks import EtcdLock, Holdfast, HoldfastCalls, Kazoo, all_at_once, etcd_messages
-from support.daemon import Daemon
-from support.etcd_group import EtcdGroup
-from support.waiting import boot_now
-from support.zookeeper_group import ZooKeeperGroup
+from framework.daemon import Daemon
+from framework.etcd_group import EtcdGroup
+from framework.waiting import boot_now
+from framework.zookeeper_group import ZooKeeperGroup
 
 CONTENDERS = 16
 AT_ONCE = 64

@@ -8,9 +8,9 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
-from support.raw_session import RawSession
-from support.redis_server import RedisServer
-from support.waiting import until
+from framework.raw_session import RawSession
+from framework.redis_server import RedisServer
+from framework.waiting import until
 
 KEY = "counted"
 IDLE_SECONDS = 3

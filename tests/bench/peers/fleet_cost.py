@@ -12,10 +12,10 @@ import grpc
 import redis
 from holdfast.v1 import lock_pb2, lock_pb2_grpc, session_pb2
 
-from support.daemon import Daemon
-from support.requests import acquire_request, with_durations
-from support.sentinel_group import SentinelGroup
-from support.waiting import boot_now
+from framework.daemon import Daemon
+from framework.requests import acquire_request, with_durations
+from framework.sentinel_group import SentinelGroup
+from framework.waiting import boot_now
 
 PING_SECONDS = 10
 LOCKS = 50

@@ -16,14 +16,14 @@ import time
 
 import redis
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "e2e"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2]))
 
 import programs
 from compare import LIBRARIES, PEERS, Peer
 
-from support.daemon import Daemon
-from support.ports import free_ports
-from support.redis_server import RedisServer
+from framework.daemon import Daemon
+from framework.ports import free_ports
+from framework.redis_server import RedisServer
 
 LANGUAGES = {name.split()[-1].lower(): (name, peer) for name, peer in LIBRARIES.items()} | {"cpp": ("Holdfast for C++", "hiredis")}
 PROGRAMS = [*PEERS, ("Holdfast for C++", "holdfast", lambda: programs.cpp("holdfast")), ("hiredis", "redis", lambda: programs.cpp("redis"))]

@@ -15,12 +15,12 @@ from contextlib import ExitStack, closing
 
 import fleet_cost
 
-from support.cli import holdfast
-from support.daemon import BIN, Daemon
-from support.etcd_group import EtcdGroup
-from support.redis_server import RedisServer
-from support.waiting import boot_now, boot_to, until
-from support.zookeeper_group import ZooKeeperGroup
+from framework.cli import holdfast
+from framework.daemon import BIN, Daemon
+from framework.etcd_group import EtcdGroup
+from framework.redis_server import RedisServer
+from framework.waiting import boot_now, boot_to, until
+from framework.zookeeper_group import ZooKeeperGroup
 
 STORES = {"redis": RedisServer, "etcd": EtcdGroup, "zookeeper": ZooKeeperGroup}
 LISTING_LIMIT = 1.0

@@ -19,13 +19,13 @@ import programs
 from compare import Peer, redis_cpu
 from counted_redis import CountedRedis, instructions_per_handoff
 
-from support.daemon import Daemon
-from support.ports import free_ports
-from support.raw_session import RawSession
-from support.redis_cluster import RedisCluster
-from support.redis_server import RedisServer
-from support.sentinel_group import SentinelGroup
-from support.waiting import boot_now, stays, until
+from framework.daemon import Daemon
+from framework.ports import free_ports
+from framework.raw_session import RawSession
+from framework.redis_cluster import RedisCluster
+from framework.redis_server import RedisServer
+from framework.sentinel_group import SentinelGroup
+from framework.waiting import boot_now, stays, until
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 

@@ -10,12 +10,12 @@ import sys
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[2]
-sys.path += [str(ROOT / "tests/e2e"), str(ROOT / "build/python")]
+sys.path += [str(ROOT / "tests"), str(ROOT / "build/python")]
 
-from support.daemon import Daemon
-from support.postgres_server import PostgresServer
-from support.raw_session import RawSession
-from support.waiting import boot_now, boot_to
+from framework.daemon import Daemon
+from framework.postgres_server import PostgresServer
+from framework.raw_session import RawSession
+from framework.waiting import boot_now, boot_to
 
 TABLES = """
     CREATE TABLE shedlock (name varchar(64) PRIMARY KEY, lock_until timestamp NOT NULL, locked_at timestamp NOT NULL,

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """How late one tenant's renewals are while another is at all of its quotas and floods the daemon.
 
-Needs tests/e2e and the generated stubs on PYTHONPATH. Exits with 1 if the p99 is not below a sixth of the lease.
+Needs tests/ and the generated stubs on PYTHONPATH. Exits with 1 if the p99 is not below a sixth of the lease.
 """
 
 import argparse
@@ -16,11 +16,11 @@ import urllib.request
 
 from holdfast.v1 import requests_pb2, session_pb2
 
-from support.access import Caller, PolicyFile, by_token, refusal, rule
-from support.daemon import Daemon
-from support.redis_server import RedisServer
-from support.requests import acquire_request
-from support.waiting import boot_now, boot_to
+from framework.access import Caller, PolicyFile, by_token, refusal, rule
+from framework.daemon import Daemon
+from framework.redis_server import RedisServer
+from framework.requests import acquire_request
+from framework.waiting import boot_now, boot_to
 
 LEASE = 1.5
 QUIET_HOLDS = 1000

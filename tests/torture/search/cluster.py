@@ -8,9 +8,9 @@ import redis
 from load import TAGS
 from schedule import NotApplicable, pick
 
+from framework.redis_cluster import SLOTS, RedisCluster
+from framework.waiting import until
 from servers import RedisTopology, Server
-from support.redis_cluster import SLOTS, RedisCluster
-from support.waiting import until
 
 
 class Cluster(RedisTopology):

@@ -4,9 +4,9 @@ from typing import ClassVar
 
 from schedule import NotApplicable, pick
 
-from support.etcd_group import EtcdGroup
-from support.waiting import boot_now
-from support.zookeeper_group import ZooKeeperGroup
+from framework.etcd_group import EtcdGroup
+from framework.waiting import boot_now
+from framework.zookeeper_group import ZooKeeperGroup
 
 
 class Consensus:

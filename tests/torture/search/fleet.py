@@ -6,9 +6,9 @@ import threading
 
 from schedule import NotApplicable, pick
 
-from support.daemon import Daemon
-from support.relay import Relay
-from support.waiting import boot_now
+from framework.daemon import Daemon
+from framework.relay import Relay
+from framework.waiting import boot_now
 
 WEIGHTS = {"daemon-joins": 3, "daemon-crashes": 3, "daemon-drains": 3, "daemon-pauses": 3}
 OPERATIONS = {*WEIGHTS, "connections-break"}

@@ -10,11 +10,11 @@ from dataclasses import dataclass
 import grpc
 from holdfast.v1 import types_pb2
 
-from support.raw_session import RawSession
-from support.requests import Refused, outcome, seconds
-from support.resuming import DEFAULT_FEATURES
-from support.unary_client import UnaryClient
-from support.waiting import boot_now
+from framework.raw_session import RawSession
+from framework.requests import Refused, outcome, seconds
+from framework.resuming import DEFAULT_FEATURES
+from framework.unary_client import UnaryClient
+from framework.waiting import boot_now
 
 TICK = 0.2
 KEY_INTERVAL = 0.15

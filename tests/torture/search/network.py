@@ -4,8 +4,8 @@ import threading
 
 from schedule import NotApplicable, pick
 
-from support.store_link import StoreLink
-from support.waiting import boot_now
+from framework.store_link import StoreLink
+from framework.waiting import boot_now
 
 OPERATIONS = ("slow-store", "slow-link", "outage")
 _UNIX = "redis+unix://"

@@ -6,7 +6,7 @@ from typing import ClassVar
 import psycopg2
 from schedule import NotApplicable, pick
 
-from support.postgres_server import PgBouncer, PostgresServer, url_of
+from framework.postgres_server import PgBouncer, PostgresServer, url_of
 
 
 class Postgres:

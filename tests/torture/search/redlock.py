@@ -5,8 +5,8 @@ from typing import ClassVar
 from fleet import Fleet
 from schedule import NotApplicable, Timeline, pick
 
+from framework.redis_server import store_url
 from servers import RedisTopology, Server
-from support.redis_server import store_url
 
 _SPARES = 3
 

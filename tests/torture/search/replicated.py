@@ -4,10 +4,10 @@ from typing import ClassVar
 
 from schedule import NotApplicable, pick
 
+from framework.relay import Relay
+from framework.sentinel_group import NAME, SentinelGroup
+from framework.waiting import boot_now, until
 from servers import RedisTopology, Server
-from support.relay import Relay
-from support.sentinel_group import NAME, SentinelGroup
-from support.waiting import boot_now, until
 
 
 class Replicated(RedisTopology):

@@ -3,7 +3,7 @@
 import random
 from typing import NamedTuple
 
-from support.waiting import boot_now, boot_to
+from framework.waiting import boot_now, boot_to
 
 _GAPS = (0.2, 0.5, 1.0, 2.0, 3.0)
 

@@ -7,7 +7,7 @@ from contextlib import suppress
 import redis
 from schedule import pick
 
-from support.redis_server import RedisNode
+from framework.redis_server import RedisNode
 
 _STALLS = (1.0, 2.5, 4.0)
 _RESTARTS = ("empty", "from a stale RDB", "from its AOF")

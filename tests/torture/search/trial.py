@@ -17,10 +17,10 @@ from replicated import MovingAddress, Sentinel
 from schedule import NotApplicable, Timeline
 
 from cluster import Cluster, ValkeyCluster
+from framework.requests import Refused
+from framework.unary_client import UnaryClient
+from framework.waiting import boot_now
 from postgres import PooledPostgres, Postgres, SynchronousPostgres
-from support.requests import Refused
-from support.unary_client import UnaryClient
-from support.waiting import boot_now
 
 TOPOLOGIES = {"sentinel": Sentinel, "address": MovingAddress, "cluster": Cluster, "valkey": ValkeyCluster, "etcd": Etcd,
               "zookeeper": ZooKeeper, "postgres": Postgres, "postgres-sync": SynchronousPostgres, "pgbouncer": PooledPostgres,

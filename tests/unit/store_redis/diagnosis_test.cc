@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The findings whose faults are slow to plant in real servers. tests/e2e/doctor_redis_test.py has
+// The findings whose faults are slow to plant in real servers. tests/e2e/operations/doctor_redis_test.py has
 // the others.
 #include <gtest/gtest.h>
 

@@ -1,6 +1,6 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- Decides the grace period when a daemon opens a primary. The default is a full one. It is shorter only where the facts
--- prove where the data has been. tests/e2e/grace_rule_test.py has the table of cases.
+-- prove where the data has been. tests/e2e/stores/grace_rule_test.py has the table of cases.
 
 -- Times are ms by the server's clock. `facts` has:
 --   now, span      the time, and the longest lease

@@ -1,0 +1,45 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The fixtures of every Python suite. Some suites run without gRPC and the stores' clients, so this imports neither."""
+
+import contextlib
+import os
+import sys
+import tempfile
+
+import pytest
+
+pytest_plugins = ["framework.failure_report"]
+
+_DEBIAN_PYTHON = "/usr/bin/python3"
+
+
+def pytest_addoption(pluginmanager):
+    """Restarts under Debian's Python, which has the tests' packages, if another pytest came first on PATH.
+
+    This is the only hook that runs before a suite's conftest.py imports them. A virtual environment is left alone.
+    """
+    if sys.prefix == sys.base_prefix != "/usr" and os.path.exists(_DEBIAN_PYTHON):
+        pluginmanager.get_plugin("capturemanager").stop_global_capturing()
+        os.execv(_DEBIAN_PYTHON, [_DEBIAN_PYTHON, "-m", "pytest", *sys.argv[1:]])
+
+
+@pytest.fixture
+def folder():
+    # Shorter than tmp_path, because the path of a Unix socket is limited.
+    with tempfile.TemporaryDirectory(prefix="holdfast-") as path:
+        yield path
+
+
+@pytest.fixture
+def stack(folder):
+    """Closes what a test has started, before its folder is removed."""
+    with contextlib.ExitStack() as exits:
+        yield exits
+
+
+@pytest.fixture
+def redis_server(folder):
+    from framework.redis_server import RedisServer
+
+    with RedisServer(folder) as server:
+        yield server

@@ -1,0 +1,79 @@
+# SPDX-License-Identifier: Apache-2.0
+"""An etcd on loopback: one member, or a cluster."""
+
+import base64
+import contextlib
+import json
+import urllib.request
+
+from framework.consensus_group import ConsensusGroup
+from framework.process import Program
+from framework.waiting import TIMEOUT, until
+
+
+class EtcdGroup(ConsensusGroup):
+    scheme = "etcd"
+
+    def __init__(self, folder, members=1):
+        super().__init__(folder, members, peer_ports=1)
+
+    def leader(self, among=None):
+        for port in among or self.members:
+            status = self._ask(port, "maintenance/status", {})
+            if status and status.get("leader") == status["header"]["member_id"]:
+                return port
+        return None
+
+    def start(self, port, state="existing"):
+        self._start(port, self.members, state)
+
+    def records(self):
+        """What is there for locks. A list of keys."""
+        found = self._ask(self.leader(), "kv/range", {"key": _text(b"holdfast/"), "range_end": _text(b"holdfast0"), "keys_only": True})
+        keys = [base64.b64decode(kv["key"]).decode() for kv in found.get("kvs", [])]
+        return [key for key in keys if "!" not in key]
+
+    def last_event(self):
+        """A number that grows with each published watch event."""
+        request = {"key": _text(b"holdfast/!news/"), "range_end": _text(b"holdfast/!news0"), "keys_only": True}
+        found = until(lambda: self._ask(self.members[0], "kv/range", request), TIMEOUT, "etcd answers")
+        return max((int(kv["mod_revision"]) for kv in found.get("kvs", [])), default=0)
+
+    def put(self, values):
+        for key, value in values.items():
+            self._ask(self.leader(), "kv/put", {"key": _text(key.encode()), "value": _text(value)})
+
+    def delete_records(self):
+        for key in self.records():
+            self._ask(self.leader(), "kv/deleterange", {"key": _text(key.encode())})
+
+    def revoke_leases(self):
+        """All of them. What was attached to them is gone. Returns how many."""
+        leases = self._ask(self.leader(), "lease/leases", {}).get("leases", [])
+        for lease in leases:
+            self._ask(self.leader(), "lease/revoke", {"ID": lease["ID"]})
+        return len(leases)
+
+    def _serves(self, port):
+        return self._ask(port, "kv/range", {"key": _text(b"?")})
+
+    def _start(self, port, members, state="new"):
+        peer = f"http://127.0.0.1:{self._peers[port][0]}"
+        cluster = ",".join(f"m{one}=http://127.0.0.1:{self._peers[one][0]}" for one in members)
+        self._programs[port] = Program(
+            ["etcd", "--name", f"m{port}", "--data-dir", self._folder_of(port), "--listen-client-urls",
+             f"http://127.0.0.1:{port}", "--advertise-client-urls", f"http://127.0.0.1:{port}", "--listen-peer-urls", peer,
+             "--initial-advertise-peer-urls", peer, "--initial-cluster", cluster, "--initial-cluster-state", state,
+             "--unsafe-no-fsync", "--log-level", "error"])
+
+    def _ask(self, port, what, request):
+        if port not in self._programs:
+            return None
+        with contextlib.suppress(OSError), urllib.request.urlopen(
+                f"http://127.0.0.1:{port}/v3/{what}", json.dumps(request).encode(), 2) as answer:
+            return json.load(answer)
+        return None
+
+
+def _text(data):
+    return base64.b64encode(data).decode()

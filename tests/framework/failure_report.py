@@ -1,0 +1,54 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A pytest plugin that keeps the report of a failure short, and writes the rest and the programs' output to files."""
+
+import pathlib
+import shlex
+import tempfile
+
+import pytest
+
+from framework.process import Program
+
+_LINES_SHOWN = 30
+_COLUMNS_SHOWN = 300
+
+
+def pytest_configure(config):
+    if config.option.tbstyle == "auto":
+        config.option.tbstyle = "short"
+
+
+def pytest_runtest_logstart():
+    # A shared fixture may keep a program of an earlier test running.
+    Program.started = [program for program in Program.started or () if program.process.returncode is None]
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item):
+    report = (yield).get_result()
+    if not report.failed:
+        return
+    folder = pathlib.Path(tempfile.mkdtemp(prefix="holdfast-logs-"))
+    captured = "".join(f"\n--- {title}\n{text}" for title, text in report.sections)
+    (folder / "failure.txt").write_text(f"{item.nodeid}\n{report.longreprtext}\n{captured}")
+    for program in Program.started:
+        (folder / f"{_name_of(program)}.{program.pid}.log").write_text(
+            f"{shlex.join(program.process.args)}\n--- stdout\n{program.out.text()}\n--- stderr\n{program.err.text()}\n")
+
+    for entry in getattr(getattr(report.longrepr, "reprtraceback", None), "reprentries", ()):
+        entry.lines = _abridged(entry.lines)
+    report.sections = [(title, "\n".join(_abridged(text.splitlines()))) for title, text in report.sections]
+    report.sections.append(("Logs", f"The whole failure and the programs' output are in {folder}"))
+
+
+def _name_of(program):
+    words = [str(word) for word in program.process.args]
+    command = words[words.index("--") + 1] if words[0] == "setpriv" and "--" in words else words[0]
+    return pathlib.PurePath(command).name
+
+
+def _abridged(lines):
+    if len(lines) > _LINES_SHOWN:
+        half = _LINES_SHOWN // 2
+        lines = [*lines[:half], f"[{len(lines) - _LINES_SHOWN} more lines]", *lines[-half:]]
+    return [line if len(line) <= _COLUMNS_SHOWN else f"{line[:_COLUMNS_SHOWN]} [...]" for line in lines]

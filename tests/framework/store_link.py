@@ -1,0 +1,20 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The network between one daemon and all servers of its store, also those that it discovers."""
+import socket
+
+from framework.preload import preload
+from framework.relay import Relay
+
+
+class StoreLink(Relay):
+    """Start the daemon with `env`."""
+
+    def __init__(self, folder, unix_target=None):
+        """With `unix_target`, every connection leads to that socket."""
+        super().__init__(("127.0.0.1", 0), unix_target)
+        self.env = {**preload(folder, "connect_shim"), "STORE_LINK_PORT": str(self.port)}
+
+    def dial(self, client):
+        if self._target:
+            return super().dial(client)
+        return socket.create_connection(("127.0.0.1", int.from_bytes(socket.inet_aton(client.getpeername()[0])[2:])))
