@@ -27,6 +27,7 @@ function(holdfast_proto_library name)
       DEPENDS ${ARG_PROTOS}
       VERBATIM)
     list(APPEND sources ${generated})
+    holdfast_optimise(proto/${path} ${generated})
     # Our stubs share most of their template instances. Message sources have colliding local names.
     if(stem MATCHES "^holdfast/")
       set_source_files_properties(${out}/${stem}.grpc.pb.cc PROPERTIES HEADER_FILE_ONLY ON)
@@ -35,6 +36,7 @@ function(holdfast_proto_library name)
   endforeach()
   holdfast_unity_file(${out}/${name}_stubs.cc ${stubs})
   list(APPEND sources ${out}/${name}_stubs.cc)
+  holdfast_optimise(proto/stubs ${out}/${name}_stubs.cc)
 
   add_library(${name} STATIC ${sources})
   target_include_directories(${name} SYSTEM PUBLIC ${out})
@@ -61,6 +63,7 @@ function(holdfast_private_messages name proto)
     DEPENDS ${CMAKE_SOURCE_DIR}/${path}
     VERBATIM)
   set_source_files_properties(${generated} PROPERTIES COMPILE_OPTIONS -w)
+  holdfast_optimise(${path} ${generated})
   target_sources(${name} PRIVATE ${generated})
   target_include_directories(${name} SYSTEM PRIVATE ${out})
 endfunction()

@@ -7,12 +7,6 @@
 set(HOLDFAST_SEPARATE "" CACHE STRING
     "Regular expression: matching sources are compiled on their own ('.' turns unity builds off)")
 
-set(HOLDFAST_BARELY_OPTIMISE -Og)
-# -O2 implies these options, and GCC 13 and later reject a precompiled header if they differ.
-if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 13 AND CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
-  list(APPEND HOLDFAST_BARELY_OPTIMISE -munroll-only-small-loops -mvzeroupper)
-endif()
-
 # holdfast_unity_file(FILE include...)
 #
 # Writes a source that includes the others. An unchanged file keeps its timestamp.
@@ -31,14 +25,18 @@ function(holdfast_unity_sources result target)
   foreach(source IN LISTS ARGN)
     get_filename_component(source ${source} ABSOLUTE)
     file(RELATIVE_PATH path ${CMAKE_SOURCE_DIR} ${source})
-    # CLI11 alone takes as long to compile as a whole folder; linux/tcp.h conflicts with libc's tcp.h.
-    file(STRINGS ${source} separate REGEX "^#include <(CLI/|linux/tcp)" LIMIT_COUNT 1)
+    # linux/tcp.h conflicts with libc's tcp.h.
+    file(STRINGS ${source} separate REGEX "^#include <linux/tcp" LIMIT_COUNT 1)
     if(separate OR (HOLDFAST_SEPARATE AND path MATCHES "${HOLDFAST_SEPARATE}"))
       list(APPEND units ${source})
+      holdfast_optimise(${path} ${source})
     else()
       get_filename_component(folder ${path} DIRECTORY)
       # These components have small folders that instantiate the same templates.
       string(REGEX REPLACE "^(src/engine|client/cli)/.*" "\\1" folder ${folder})
+      if(path MATCHES "^client/cli/common/.*options\\.cc$") # they include CLI11, which takes as long as a whole folder
+        set(folder client/cli/options)
+      endif()
       string(REGEX REPLACE "^(src/store/redis)/(net|protocol|scripting|failover|watch|node)$" "\\1" folder ${folder})
       string(MAKE_C_IDENTIFIER ${folder} group)
       list(APPEND groups ${group})
@@ -50,10 +48,8 @@ function(holdfast_unity_sources result target)
     set(unit ${CMAKE_CURRENT_BINARY_DIR}/unity/${target}/${group}.cc)
     holdfast_unity_file(${unit} ${members_${group}})
     list(APPEND units ${unit})
-    # No lock request runs through these folders, so the development build barely optimises them.
-    if(group MATCHES "^(client_cli|server_(admin|config|metrics|process|standard)|.*_diagnosis)$")
-      set_property(SOURCE ${unit} PROPERTY COMPILE_OPTIONS "$<$<CONFIG:RelWithDebInfo>:${HOLDFAST_BARELY_OPTIMISE}>")
-    endif()
+    list(GET members_${group} 0 member)
+    holdfast_optimise(${member} ${unit})
   endforeach()
   set(${result} ${units} PARENT_SCOPE)
 endfunction()
