@@ -1,7 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 pkg_check_modules(lua IMPORTED_TARGET lua5.1)
+unset(HOLDFAST_LUA CACHE)
 if(NOT lua_FOUND)
-  message(STATUS "Without Lua 5.1 (liblua5.1-0-dev) the failover search is not built")
+  set(HOLDFAST_LUA lua-NOTFOUND CACHE INTERNAL "scripts/build configures again while this is missing")
+  add_test(NAME failover COMMAND sh -c "echo 'The failover search was not built: install liblua5.1-0-dev.'; exit 1")
+  holdfast_test_properties(failover LABEL sim)
   return()
 endif()
 file(GLOB sources CONFIGURE_DEPENDS *.cc)
