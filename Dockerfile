@@ -30,7 +30,7 @@ COPY --from=root /image /
 ARG HOLDFAST_COMMIT=unknown
 LABEL org.opencontainers.image.title="Holdfast" \
       org.opencontainers.image.description="The daemon and command line of the Holdfast distributed lock service" \
-      org.opencontainers.image.version="0.4.0" \
+      org.opencontainers.image.version="0.5.0" \
       org.opencontainers.image.revision="$HOLDFAST_COMMIT" \
       org.opencontainers.image.licenses="Apache-2.0"
 USER 7420:7420

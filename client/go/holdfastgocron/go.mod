@@ -7,7 +7,7 @@ go 1.26.0
 require (
 	github.com/go-co-op/gocron/v2 v2.23.2
 	github.com/google/uuid v1.6.0
-	holdfast.example/holdfast v0.4.0
+	holdfast.example/holdfast v0.5.0
 )
 
 require (

@@ -5,7 +5,7 @@
   <parent>
     <groupId>example.holdfast</groupId>
     <artifactId>holdfast-parent</artifactId>
-    <version>0.4.0</version>
+    <version>0.5.0</version>
   </parent>
   <artifactId>holdfast-client</artifactId>
   <dependencies>

@@ -4,8 +4,8 @@
 apiVersion: v2
 name: report
 description: A job that runs under a lock
-version: 0.4.0
+version: 0.5.0
 dependencies:
   - name: holdfast
-    version: 0.4.0
+    version: 0.5.0
     repository: file://../holdfast

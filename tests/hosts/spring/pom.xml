@@ -10,17 +10,17 @@
   </parent>
   <groupId>example.holdfast</groupId>
   <artifactId>spring-host</artifactId>
-  <version>0.4.0</version>
+  <version>0.5.0</version>
   <dependencies>
     <dependency>
       <groupId>example.holdfast</groupId>
       <artifactId>holdfast-spring-boot-starter</artifactId>
-      <version>0.4.0</version>
+      <version>0.5.0</version>
     </dependency>
     <dependency>
       <groupId>example.holdfast</groupId>
       <artifactId>holdfast-shedlock</artifactId>
-      <version>0.4.0</version>
+      <version>0.5.0</version>
     </dependency>
     <dependency>
       <groupId>net.javacrumbs.shedlock</groupId>
