@@ -97,6 +97,8 @@ def write_faults(name, text, records):
         variables = {record.lower(), *(typed or deduced for typed, deduced in re.findall(declared, text))}
         holder = rf"(?:[\w.>-]*[.>])?\b(?:{'|'.join(variables)}|{lookup}\)?)(?:\.|->)"
         for field, files in owners.items():
+            if field not in text:  # the search below is slow
+                continue
             writes = rf"{holder}{field}\b{WRITE_AFTER}|{WRITE_BEFORE}{holder}{field}\b(?!->)"
             if name not in files and re.search(rf"[.>]{field}\(" if field.startswith("mutable_") else writes, text):
                 yield f"{name} writes {record}::{field}, which belongs to {', '.join(files)}"
