@@ -7,7 +7,7 @@ SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 # ctest's slots: see tests/schedule.txt.
-JOBS := $(shell echo $$((7 * $$(nproc))))
+export JOBS := $(shell echo $$((7 * $$(nproc))))
 PYTEST := /usr/bin/python3 -B -m pytest
 PYTHON := PYTHONPATH=tests:build/python /usr/bin/python3 -B
 SEEDS ?= 10000
@@ -17,10 +17,11 @@ SEQUENCES ?= 300
 SECONDS ?= 60
 MINUTES ?= 10
 
-.PHONY: help run build check test test-clients search-clients test-hosts test-openapi test-sanitizers test-threads test-upgrade test-versions test-console test-monitoring test-kubernetes soak mutation fuzz sim model torture bench bench-instructions bench-profile docs lint lint-workflows format test-arm64 check-build dist static check-release check-dist image check-image deb check-deb check-deploy clean
+##@ Build and run
+.PHONY: help run build clean
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-24s %s\n", $$1 ($$1 == "run" ? " [STORE=URL]" : $$1 == "sim" ? " [SEEDS=N]" : $$1 == "bench" ? " [COMPARE=FILE]" : ""), $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^##@ / {print "\n" substr($$0, 5)} /^[a-z0-9-]+:.*## / {printf "  make %-24s %s\n", $$1 ($$1 == "run" ? " [STORE=URL]" : $$1 == "sim" ? " [SEEDS=N]" : $$1 == "bench" ? " [COMPARE=FILE]" : ""), $$2}' $(MAKEFILE_LIST)
 
 run: build ## build and start a daemon
 	@has() { grep -q "HOLDFAST_WITH_$$1 1" build/generated/build_features.h; }; \
@@ -31,62 +32,63 @@ run: build ## build and start a daemon
 build: ## leave the daemon and the command line in build/bin
 	@scripts/build dev holdfastd holdfast
 
+clean: ## remove what was built (not .deps)
+	@rm -rf build build-debug build-release build-dist build-static build-arm64 build-asan build-tsan build-fuzz build-clang build-macos
+
+##@ Test each change
+.PHONY: check build-tests test test-extended test-all test-clients lint format docs
+
 check: ## the quick loop: unit tests, the simulator, and conformance, differential and end-to-end tests on the embedded store and Redis
 	@scripts/install-deps build test
 	@scripts/build dev
 	@ctest --preset check -j $(JOBS)
 
 # The pipe runs both builds at once. Unlike `&`, it lets Ctrl-C stop both.
-test: ## build everything and run the main test suites
+build-tests:
 	@scripts/install-deps build test
 	@tests/clients/run --prepare >&2 | scripts/build dev
-	@ctest --preset dev -j $(JOBS)
+
+test: build-tests ## the main suites: C++, simulators, conformance on every store, end-to-end on the embedded store and Redis, each library's basic cases
+	@ctest --preset main -j $(JOBS)
 	@cat build/libraries.log
+	@echo "Left out: the end-to-end tests on PostgreSQL, etcd and ZooKeeper, the libraries' other tests and their packaging,"
+	@echo "fault sequences on real servers, the failover model, and the tests of the benchmarks and of CI. To run them: make test-extended"
+
+test-extended: build-tests ## what `make test` leaves out
+	@scripts/build dev extended_programs
+	@ctest --preset extended -j $(JOBS)
+	@cat build/libraries_extended.log
+
+test-all: build-tests ## both, which is every test of CI
+	@scripts/build dev extended_programs
+	@ctest --preset dev -j $(JOBS)
+	@cat build/libraries.log build/libraries_extended.log
 
 test-clients: build ## test the client libraries, or only LANGS="go java"
 	@scripts/install-deps test
 	@tests/clients/run $(LANGS)
 
-search-clients: build ## all client libraries under random faults, with LIBRARY_SEEDS=30 or 7-9
-	@scripts/install-deps test
-	@HOLDFAST_LIBRARY_SEEDS='$(LIBRARY_SEEDS)' tests/clients/run $(LANGS) -- -n 2 -k search_test
+lint: ## formatting, contract, layout, linters and type checkers
+	@scripts/lint
+
+format: ## format the C++ sources and the contract
+	@scripts/lint --fix
+
+docs: build ## regenerate the configuration and CLI references
+	@scripts/generate_reference.py
+
+##@ Longer tests
+.PHONY: test-production test-hosts test-upgrade test-versions test-sanitizers test-threads test-openapi test-console test-monitoring test-kubernetes soak
+
+test-production: ## default timers, distant stores and cut zones, in real minutes; or only CASES="sentinel"
+	@scripts/install-deps build test
+	@scripts/build dev holdfastd holdfast holdfast_python_stubs
+	@$(PYTEST) -q --numprocesses=$$(($(JOBS) / 2 + 1)) --dist=loadgroup tests/production -k '$(CASES)'
 
 test-hosts: build ## the client libraries inside real frameworks and behind proxies, or only HOSTS="fastapi celery"
 	@scripts/install-deps test proxies
 	@tests/hosts/run $(HOSTS)
 	@$(if $(HOSTS),,tests/clients/run $(LANGS) -- proxies.py -k proxies.py)
-
-test-openapi: build ## check the HTTP API against its OpenAPI document with schemathesis
-	@tests/openapi/run
-
-test-arm64: ## cross-build for arm64, and run the quick tests and the archive's and the image's checks under qemu
-	@tests/platforms/arm64
-
-test-sanitizers: ## the same tests with AddressSanitizer and UndefinedBehaviorSanitizer
-	@scripts/install-deps build test
-	@scripts/build asan
-	@ctest --preset asan -j $$(($(JOBS) / 2))
-
-test-threads: ## the event loop, the engine and the stores with ThreadSanitizer
-	@scripts/install-deps build test
-	@scripts/build tsan
-	@ctest --preset tsan -j $$(($(JOBS) / 2))
-
-.PHONY: test-clang test-windows check-macos
-test-clang: ## the tests of `make check`, built with clang
-	@scripts/install-deps build test clang
-	@scripts/build clang
-	@ctest --preset clang -j $(JOBS)
-
-test-windows: build ## the Go, Python, Node and C# libraries under Wine, or only LANGS="go node"
-	@tests/platforms/windows $(LANGS)
-
-check-macos: ## compile the C++ library for macOS
-	@tests/platforms/macos
-
-sim: ## the simulator, over SEEDS random schedules
-	@scripts/build dev sim
-	@HOLDFAST_SIM_SEEDS='$(SEEDS)' build/bin/tests/sim
 
 test-upgrade: ## the previous release's CLI, data and daemon against today's
 	@scripts/install-deps build test
@@ -97,6 +99,19 @@ test-versions: ## conformance on newer Redis, Valkey, etcd and PostgreSQL; exclu
 	@scripts/install-deps build test
 	@scripts/build dev holdfastd holdfast holdfast_python_stubs conformance services
 	@$(PYTEST) -v tests/versions
+
+test-sanitizers: ## `make test-all` without the libraries, with AddressSanitizer and UndefinedBehaviorSanitizer
+	@scripts/install-deps build test
+	@scripts/build asan all extended_programs
+	@ctest --preset asan -j $$(($(JOBS) / 2))
+
+test-threads: ## the event loop, the engine and the stores with ThreadSanitizer
+	@scripts/install-deps build test
+	@scripts/build tsan
+	@ctest --preset tsan -j $$(($(JOBS) / 2))
+
+test-openapi: build ## check the HTTP API against its OpenAPI document with schemathesis
+	@tests/openapi/run
 
 test-console: build ## drive the web console in Chromium
 	@scripts/install-deps test console
@@ -117,13 +132,12 @@ soak: ## lock ever-new keys on every store for MINUTES=10; nothing may grow
 	@scripts/build dev holdfastd holdfast_python_stubs
 	@$(PYTHON) tests/soak/soak.py --minutes='$(MINUTES)'
 
-mutation: ## plant small faults one at a time; the tests must catch each
-	@scripts/install-deps build test
-	@scripts/build-hiredis
-	@/usr/bin/python3 -B tests/mutation/run.py
+##@ Search for faults
+.PHONY: sim model torture search-clients mutation fuzz
 
-fuzz: ## fuzz each parser, or only TARGETS="policy config", for SECONDS
-	@scripts/fuzz '$(SECONDS)' $(TARGETS)
+sim: ## the simulator, over SEEDS random schedules
+	@scripts/build dev sim
+	@HOLDFAST_SIM_SEEDS='$(SEEDS)' build/bin/tests/sim
 
 model: ## check the model of failover, with and without each of its rules
 	@scripts/install-deps model
@@ -137,6 +151,21 @@ torture: ## break real stores and daemons, and check that no key has two holders
 	@tests/torture/search/run etcd zookeeper postgres postgres-sync pgbouncer --seeds=1-$$(($(SEQUENCES) / 6 + 1))
 	@$(PYTHON) tests/torture/mixed.py
 	@/usr/bin/python3 tests/torture/torture.py --failovers='$(FAILOVERS)' --replication=async --replication=acked:1 --replication=acked:2 --partitions=5 --leader-deaths=10
+
+search-clients: build ## all client libraries under random faults, with LIBRARY_SEEDS=30 or 7-9
+	@scripts/install-deps test
+	@HOLDFAST_LIBRARY_SEEDS='$(LIBRARY_SEEDS)' tests/clients/run $(LANGS) -- -n 2 -k search_test
+
+mutation: ## plant small faults one at a time; the tests must catch each
+	@scripts/install-deps build test
+	@scripts/build-hiredis
+	@/usr/bin/python3 -B tests/mutation/run.py
+
+fuzz: ## fuzz each parser, or only TARGETS="policy config", for SECONDS
+	@scripts/fuzz '$(SECONDS)' $(TARGETS)
+
+##@ Measure
+.PHONY: bench bench-instructions bench-profile
 
 bench: export HOLDFAST_BIN = build-dist/tree/bin
 bench: ## the benchmarks
@@ -164,26 +193,41 @@ bench-profile: ## where the time goes under each load; as root
 	@scripts/build-dist tree
 	@HOLDFAST_BIN=build-dist/tree/bin /usr/bin/python3 tests/bench/profile/where.py
 
-docs: build ## regenerate the configuration and CLI references
-	@scripts/generate_reference.py
+##@ Other platforms
+.PHONY: test-arm64 test-clang test-windows check-macos check-build
 
-lint: ## formatting, contract, layout, linters and type checkers
-	@scripts/lint
+test-arm64: ## cross-build for arm64, and run the quick tests and the archive's and the image's checks under qemu
+	@tests/platforms/arm64
 
-lint-workflows: ## check the hosted workflow with actionlint
-	@tools=$$(scripts/conda-env actionlint actionlint=1.7.12 shellcheck); PATH=$$tools/bin:$$PATH actionlint .github/workflows/*.yml
+test-clang: ## the tests of `make check`, built with clang
+	@scripts/install-deps build test clang
+	@scripts/build clang
+	@ctest --preset clang -j $(JOBS)
 
-format: ## format the C++ sources and the contract
-	@scripts/lint --fix
+test-windows: build ## the Go, Python, Node and C# libraries under Wine, or only LANGS="go node"
+	@tests/platforms/windows $(LANGS)
+
+check-macos: ## compile the C++ library for macOS
+	@tests/platforms/macos
 
 check-build: ## `make run` in a clean Debian 13, with and without root; CASES=tests compiles the tests there
 	@scripts/check-build $(CASES)
+
+##@ Release
+.PHONY: dist static image deb check-release check-dist check-image check-deb check-deploy lint-workflows
 
 dist: ## the release: the archive and the Debian, Python and npm packages, in build-dist
 	@scripts/build-dist
 
 static: ## add the static command line to build-dist
 	@scripts/build-dist static
+
+image: ## the container image, without Docker
+	@scripts/build-dist tree
+	@scripts/build-image
+
+deb: dist ## the Debian packages, which build-release/packages links to as well
+	@rm -rf build-release/packages && mkdir -p build-release && ln -s ../build-dist build-release/packages
 
 check-release: dist ## the end-to-end, library, upgrade and fault suites on the archive's programs, or only SUITES="e2e faults"
 	@scripts/check-release $(SUITES)
@@ -192,15 +236,8 @@ check-dist: dist static ## use the artifacts on a bare glibc, in an empty root, 
 	@scripts/install-deps test python
 	@$(PYTEST) -v tests/dist
 
-image: ## the container image, without Docker
-	@scripts/build-dist tree
-	@scripts/build-image
-
 check-image: image ## run it as strictly as deploy/ does, and use it
 	@scripts/check-image
-
-deb: dist ## the Debian packages, which build-release/packages links to as well
-	@rm -rf build-release/packages && mkdir -p build-release && ln -s ../build-dist build-release/packages
 
 check-deb: deb ## install, use, upgrade and purge them in a clean Debian
 	@scripts/check-deb
@@ -211,5 +248,5 @@ check-deploy: ## check deploy/, and install the manifests and the chart on a rea
 	@scripts/check-deploy
 	@$(PYTEST) -v tests/deploy
 
-clean: ## remove what was built (not .deps)
-	@rm -rf build build-debug build-release build-dist build-static build-arm64 build-asan build-tsan build-fuzz build-clang build-macos
+lint-workflows: ## check the hosted workflow with actionlint
+	@tools=$$(scripts/conda-env actionlint actionlint=1.7.12 shellcheck); PATH=$$tools/bin:$$PATH actionlint .github/workflows/*.yml

@@ -45,6 +45,8 @@ function(holdfast_program name)
     return()
   endif()
   add_executable(${name} ${source})
+  file(RELATIVE_PATH path ${CMAKE_SOURCE_DIR} ${source})
+  holdfast_optimise(${path} ${source})
   target_link_libraries(${name} PRIVATE ${ARG_DEPS} holdfast_options)
   holdfast_precompile(${name} ${ARG_DEPS})
   install(TARGETS ${name} COMPONENT ${name})
@@ -56,16 +58,15 @@ endfunction()
 
 # holdfast_test(NAME LABEL label SOURCES file... [DEPS target...] [TIMEOUT seconds] [SERIAL] [PARTS part=filter...])
 #
-# A googletest program build/bin/tests/NAME, and a ctest of that name. Nothing happens without sources, so
-# that a glob may be empty. SERIAL tests measure time and run alone. The programs under test are found
-# in the folder that the environment variable HOLDFAST_BIN names.
+# A googletest program build/bin/tests/NAME, and a ctest of that name. SERIAL tests measure time and run alone.
+# The programs under test are found in the folder that the environment variable HOLDFAST_BIN names.
 #
 # Each of PARTS moves the cases that match a googletest filter into the ctest NAME_part. NAME keeps all other cases.
 # Cases that a filter excludes with `-` need a part of their own.
 function(holdfast_test name)
   cmake_parse_arguments(ARG "SERIAL" "LABEL;TIMEOUT" "SOURCES;DEPS;PARTS" ${ARGN})
   if(NOT ARG_SOURCES)
-    return()
+    message(FATAL_ERROR "The test ${name} has no sources")
   endif()
   holdfast_unity_sources(units ${name} ${ARG_SOURCES})
   add_executable(${name} ${units})
@@ -93,11 +94,14 @@ function(holdfast_test name)
   endforeach()
 endfunction()
 
-# holdfast_test_properties(NAME LABEL label [TIMEOUT seconds] [ENVIRONMENT name=value...])
+# holdfast_test_properties(NAME [EXTENDED] LABEL label [TIMEOUT seconds] [ENVIRONMENT name=value...])
 #
-# What every ctest has, however it is run.
+# What every ctest has, however it is run. `make test` leaves EXTENDED tests to `make test-extended`.
 function(holdfast_test_properties name)
-  cmake_parse_arguments(ARG "" "LABEL;TIMEOUT" "ENVIRONMENT" ${ARGN})
+  cmake_parse_arguments(ARG "EXTENDED" "LABEL;TIMEOUT" "ENVIRONMENT" ${ARGN})
+  if(ARG_EXTENDED)
+    list(APPEND ARG_LABEL extended)
+  endif()
   if(NOT ARG_TIMEOUT)
     set(ARG_TIMEOUT 900) # only a hang reaches it
   endif()

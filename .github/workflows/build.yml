@@ -42,7 +42,7 @@ jobs:
         with:
           dotnet-version: 10.0.100
       # Formatting, warnings and clang-tidy's findings are defined by Debian 12's compilers.
-      - run: ${{ matrix.debian == 12 && '.ci/run' || 'make test' }}
+      - run: ${{ matrix.debian == 12 && '.ci/run' || 'make test-all' }}
 
   package:
     if: startsWith(github.ref, 'refs/tags/') || github.event_name == 'workflow_dispatch'

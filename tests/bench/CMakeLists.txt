@@ -39,7 +39,7 @@ if(NOT HOLDFAST_TESTS)
   return()
 endif()
 # That it runs, not how fast.
-add_custom_target(bench_smoke_programs ALL DEPENDS speed_bench echo_server relay_server)
+add_custom_target(extended_programs DEPENDS speed_bench echo_server relay_server)
 add_test(NAME bench_smoke COMMAND speed_bench --rounds 1 --round-ms 20 --idle-sessions 20
   --many-sessions 20 --held-grants 1000 --held-lease-ms 1500)
-holdfast_test_properties(bench_smoke LABEL bench)
+holdfast_test_properties(bench_smoke EXTENDED LABEL bench)

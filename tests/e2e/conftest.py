@@ -1,12 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Fixtures: every test has servers of its own, in a folder of its own, and none is left behind."""
+"""Fixtures: every test has daemons and an empty store of its own, and none is left behind."""
+
+import contextlib
+import tempfile
 
 import pytest
 
+from e2e.schedule import pytest_collection_modifyitems, pytest_xdist_auto_num_workers  # noqa: F401
 from framework.daemon import Daemon
 from framework.jobs import Jobs
+from framework.postgres_server import reusing_initdb
 from framework.raw_session import RawSession
-from framework.stores import running_store
+from framework.stores import StorePool
 from framework.unary_client import UnaryClient
 
 
@@ -24,14 +29,29 @@ def store(request):
     return request.getfixturevalue("redis_server").url
 
 
+@pytest.fixture(scope="session", autouse=True)
+def quick_postgres():
+    with reusing_initdb():
+        yield
+
+
+@pytest.fixture(scope="session")
+def store_pool():
+    with tempfile.TemporaryDirectory(prefix="holdfast-") as path, contextlib.ExitStack() as exits:
+        yield StorePool(exits, path)
+
+
+@pytest.fixture
+def new_store(request, store_pool, folder):
+    """Returns the URL of an empty store of the named kind, whose servers the test must leave alone."""
+    with contextlib.ExitStack() as exits:
+        yield lambda name: request.getfixturevalue("redis_server").url if name == "redis" else store_pool.new_url(name, exits, folder)
+
+
 @pytest.fixture(params=["redis", "zookeeper", "etcd", "postgres"])
-def shared_store(request, folder):
+def shared_store(request, new_store):
     """The URL of a store that several daemons can use."""
-    if request.param == "redis":
-        yield request.getfixturevalue("redis_server").url
-        return
-    with running_store(request.param, folder) as url:
-        yield url
+    return new_store(request.param)
 
 
 @pytest.fixture

@@ -7,7 +7,8 @@ import shutil
 import signal
 import subprocess
 import tempfile
-from contextlib import closing, suppress
+from collections import defaultdict
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 
 import psycopg2
@@ -18,6 +19,7 @@ from framework.waiting import TIMEOUT, until
 
 # Both programs refuse to run as root.
 _AS_USER = ["setpriv", "--pdeathsig=QUIT", *(["--reuid=nobody", "--regid=nogroup", "--clear-groups"] if os.geteuid() == 0 else [])]
+
 
 
 def program(name):
@@ -36,11 +38,34 @@ def give_to_server(path):
     return path
 
 
+def _new_folder():
+    # TMPDIR may be closed to other users.
+    return give_to_server(Path(tempfile.mkdtemp(prefix="holdfast-postgres-", dir="/tmp")))
+
+
+@contextmanager
+def reusing_initdb():
+    """Inside the block, a new primary copies an earlier result of initdb, which costs a tenth of running it."""
+    PostgresServer.templates = templates = _Templates()
+    try:
+        yield
+    finally:
+        PostgresServer.templates = None
+        shutil.rmtree(templates.folder, ignore_errors=True)
+
+
+class _Templates:
+    """Each serves one open server at a time, because daemons tell servers apart by the system identifier that initdb chose."""
+
+    def __init__(self):
+        self.folder = _new_folder()
+        self.free = defaultdict(list)  # by initdb's command
+
+
 class _Endpoint:
     def __init__(self, port):
         self.port = port or free_ports(1)[0]
-        # TMPDIR may be closed to other users.
-        self.folder = give_to_server(Path(tempfile.mkdtemp(prefix="holdfast-postgres-", dir="/tmp")))
+        self.folder = _new_folder()
         self.program = None
 
     @property
@@ -84,16 +109,17 @@ class PostgresServer(_Endpoint):
     """A new primary, or a standby of `standby_of` that has caught up. `settings` are lines of postgresql.conf. Small WAL
     segments make it start faster, and checkpoint more often."""
 
+    templates = None  # see reusing_initdb()
+
     def __init__(self, *settings, standby_of=None, port=None, name="standby", wal_segment_mb=1):
         super().__init__(port)
-        self.data, self.name = self.folder / "data", name
+        self.data, self.name, self._exits = self.folder / "data", name, ExitStack()
         if standby_of:
             self.run("pg_basebackup", "--no-sync", "--checkpoint=fast", "--pgdata", self.data, "--dbname", standby_of.url)
             (self.data / "postgresql.auto.conf").write_text(f"primary_conninfo = '{self._conninfo(standby_of)}'\n")
             (self.data / "standby.signal").touch()
         else:
-            self.run("initdb", "--no-sync", "--auth=trust", "--username=holdfast", "--locale=C", "--encoding=UTF8",
-                     f"--wal-segsize={wal_segment_mb}", self.data)
+            self._create(wal_segment_mb)
             # A killed process leaves its writes with the kernel, so nothing needs to reach the disk.
             settings = ("listen_addresses = '127.0.0.1'", "unix_socket_directories = ''", "fsync = off", "shared_buffers = 32MB",
                         "wal_keep_size = 256MB", "wal_retrieve_retry_interval = 100ms", *settings)
@@ -103,6 +129,10 @@ class PostgresServer(_Endpoint):
         if standby_of:
             until(lambda: standby_of.value("SELECT count(*) FROM pg_stat_replication WHERE application_name = %s AND state = 'streaming'",
                                            name), TIMEOUT, "the standby streams")
+
+    def close(self):
+        super().close()
+        self._exits.close()
 
     def start(self):
         self.program = Program([*_AS_USER, program("postgres"), "-D", self.data, f"--port={self.port}"], dies_with_us=False)
@@ -152,6 +182,18 @@ class PostgresServer(_Endpoint):
                               timeout=120, check=False)
         assert done.returncode == 0, done.stderr
         return done.stdout
+
+    def _create(self, wal_segment_mb):
+        arguments = ("--no-sync", "--auth=trust", "--username=holdfast", "--locale=C", "--encoding=UTF8", f"--wal-segsize={wal_segment_mb}")
+        if not self.templates:
+            self.run("initdb", *arguments, self.data)
+            return
+        free = self.templates.free[program("initdb"), *arguments]
+        template = free.pop(0) if free else self.templates.folder / self.folder.name
+        if not template.exists():
+            self.run("initdb", *arguments, template)
+        self._exits.callback(free.append, template)
+        subprocess.run(["cp", "-a", template, self.data], check=True)
 
     def _conninfo(self, primary):
         return f"host=127.0.0.1 port={primary.port} user=holdfast application_name={self.name}"

@@ -4,13 +4,13 @@ if(HOLDFAST_SANITIZE)
   return()
 endif()
 add_test(NAME torture COMMAND ${HOLDFAST_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/torture.py --failovers=5)
-holdfast_test_properties(torture LABEL torture)
+holdfast_test_properties(torture EXTENDED LABEL torture)
 
 # holdfast_sequence(NAME TOPOLOGY SEED STEPS): a sequence of tests/torture/search.
 function(holdfast_sequence name topology seed steps)
   add_test(NAME sequence_${name} COMMAND ${HOLDFAST_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/search/run ${topology} --seeds=${seed}
     --steps=${steps} --no-shrink --logs=${CMAKE_CURRENT_BINARY_DIR}/logs)
-  holdfast_test_properties(sequence_${name} LABEL torture)
+  holdfast_test_properties(sequence_${name} EXTENDED LABEL torture)
   # Leases are short, so a starved process would look like a false loss.
   set_tests_properties(sequence_${name} PROPERTIES RUN_SERIAL ON)
 endfunction()

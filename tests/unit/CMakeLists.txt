@@ -43,4 +43,4 @@ add_test(NAME hardening COMMAND ${HOLDFAST_PYTHON} -B -m pytest -q ${CMAKE_CURRE
 holdfast_test_properties(hardening LABEL unit)
 
 add_test(NAME ecosystems COMMAND ${HOLDFAST_PYTHON} -B -m pytest -q ${CMAKE_CURRENT_SOURCE_DIR}/ecosystems_test.py)
-holdfast_test_properties(ecosystems LABEL unit)
+holdfast_test_properties(ecosystems EXTENDED LABEL unit)

@@ -45,7 +45,7 @@ class Tree:
             self.stub(stub)
         for language in ("python", "go", "java", "node"):
             self.stub(f"tests/clients/{language}/task")
-        self.stub("bin/make", "exec tests/clients/run")
+        self.stub("bin/make", "case $1 in build) exec scripts/build;; test*) exec tests/clients/run;; esac")
         for empty in (".lint-exempt", "tests/unit/layout_test.py", "tests/upgrade/previous-release"):
             write(root / empty, "")
         write(root / "tests/clients/suite_test.py", "import os\ndef test(): open('../../ran', 'a').write(f'suite {os.environ[\"LANGS\"]}\\n')")
@@ -115,11 +115,12 @@ def test_ci_passes_without_the_registries_and_ends_with_what_it_skipped(tree):
     status, lines = tree.run(".ci/run")
     assert status == 0, lines
     assert [line.split(": ")[1] for line in lines[-7:]] == [
-        "ruff and mypy on scripts and tests", "linters of go", "linters of java", "linters of python",
         "tests of go", "tests of java", "tests of python",
+        "ruff and mypy on scripts and tests", "linters of go", "linters of java", "linters of python",
     ]
     for line, language, registry in zip(lines[-3:], ("go", "java", "python"), ("the Go module proxy", "Maven Central", "PyPI"), strict=True):
         assert (f"{registry} cannot be reached" if INSTALLED[language] else "cannot be found or installed") in line
+    assert [line for line in tree.ran if line.startswith("bin/make")] == ["bin/make build", "bin/make test", "bin/make test-extended"]
     assert {"bin/shellcheck --external-sources", "tests/clients/node/task lint", "tests/console/task lint", "suite node"} <= set(tree.ran)
     assert not [line for line in tree.ran if line.startswith(("scripts/python", *(f"tests/clients/{name}/" for name in INSTALLED)))]
 
@@ -198,4 +199,4 @@ def test_a_failing_build_fails_ci(tree):
     tree.go_is("")
     tree.stub("scripts/build", "exit 3")
     status, lines = tree.run(".ci/run")
-    assert (status, lines[-1]) == (3, "ci: failed in: build, other linters")
+    assert (status, lines[-1]) == (3, "ci: failed in: make build")

@@ -158,6 +158,7 @@ def test_a_stream_that_ends_around_its_grant_never_ends_up_holding(client, open_
         client.wait_free(key, 1)
 
 
+@pytest.mark.serial
 def test_a_wait_that_runs_out_around_its_grant_is_answered_in_one_way(client, open_session):
     session = open_session()
     for number, offset in enumerate(offsets()[:100]):

@@ -2,7 +2,6 @@
 """Any hold can be released, retried or taken over at another daemon, on every store."""
 
 import queue
-from collections.abc import Iterator
 from contextlib import ExitStack, closing
 
 import pytest
@@ -13,7 +12,6 @@ from framework.admin_http import ADMIN, Metrics
 from framework.http_api import Api
 from framework.raw_session import RawSession
 from framework.resuming import DEFAULT_FEATURES
-from framework.stores import running_store
 from framework.waiting import TIMEOUT, boot_now, stays, until
 from framework.watcher import Watcher
 
@@ -22,9 +20,8 @@ RETRY = {"Idempotency-Key": "one value for all attempts"}
 
 
 @pytest.fixture(name="shared_store", params=["redis", "cluster", "redlock", "zookeeper", "etcd", "postgres"])
-def every_shared_store(request: pytest.FixtureRequest, folder: str) -> Iterator[str]:
-    with running_store(request.param, folder) as url:
-        yield url
+def every_shared_store(request, new_store):
+    return new_store(request.param)
 
 
 @pytest.fixture(name="daemons")

@@ -8,7 +8,6 @@ import pytest
 
 from holdfast.v1 import types_pb2
 from framework.daemon import Daemon
-from framework.postgres_server import PostgresServer, url_of
 from framework.raw_session import RawSession
 from framework.redis_server import BESIDE_LOCKS
 from framework.requests import Refused, outcome
@@ -61,10 +60,10 @@ def test_fifo_is_the_order_of_arrival_at_whichever_daemon(redis_server, sessions
 
 
 @pytest.fixture(params=["redis", "postgres"])
-def pair(request):
+def pair(request, new_store):
     """A session on each of two daemons, and a client that sees their wait queue."""
     with ExitStack() as stack:
-        url = request.getfixturevalue("redis_server").url if request.param == "redis" else url_of(stack.enter_context(PostgresServer()))
+        url = new_store(request.param)
         running = [stack.enter_context(Daemon(url, "--no-grace")) for _ in range(2)]
         yield [stack.enter_context(RawSession(daemon.address)) for daemon in running], stack.enter_context(UnaryClient(running[0].address))
 

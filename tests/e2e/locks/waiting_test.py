@@ -14,6 +14,8 @@ from framework.store_calls import StoreCalls
 from framework.unary_client import UnaryClient
 from framework.waiting import TIMEOUT, boot_now, boot_to, until
 
+pytestmark = pytest.mark.serial
+
 KEY = "holdfast:default:k"
 LINE = "holdfast:#line:default:k"
 WAITERS = 10

@@ -17,7 +17,6 @@ from framework.doctor import Report, assert_names
 from framework.raw_session import RawSession
 from framework.redis_server import redis_servers, store_url
 from framework.store_calls import StoreCalls
-from framework.stores import running_store
 from framework.unary_client import UnaryClient
 from framework.waiting import TIMEOUT, boot_now, stays, until
 
@@ -57,9 +56,8 @@ class Sidecar(Daemon):
 
 
 @pytest.fixture(params=["redis", "cluster", "redlock", "etcd", "zookeeper", "postgres"])
-def any_store(request, folder):
-    with running_store(request.param, folder) as url:
-        yield url
+def any_store(request, new_store):
+    return new_store(request.param)
 
 
 def test_holders_waiters_daemons_and_losses_are_known_at_every_daemon(any_store, stack):

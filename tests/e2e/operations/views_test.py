@@ -175,6 +175,7 @@ def test_a_grace_period_with_only_a_waiter(stack, redis_server):
     assert pair.client.list() == [], "a program that has not asked for them gets no free keys"
 
 
+@pytest.mark.extended
 def test_a_key_that_a_transaction_pins(stack):
     server = stack.enter_context(PostgresServer())
     pair = Pair(stack, server.url, "--no-grace")

@@ -10,6 +10,8 @@ from holdfast.v1 import lock_pb2, types_pb2
 from framework.channels import channel_to
 from framework.waiting import TIMEOUT, boot_now
 
+pytestmark = pytest.mark.serial
+
 READERS = 1000
 IN_FLIGHT = 64
 # Of what another client notices, here with room for a busy machine; it was 100 to 300 ms.

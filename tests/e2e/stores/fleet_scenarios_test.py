@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """What a fleet meets, on every shared store: daemons that come and go, unequal links, and servers that are full, loading or
-silent. Each scenario is written once. framework/shared_stores.py has the faults, and the exceptions with their reasons."""
+silent. Each scenario is written once. framework/stores.py has the faults, and the exceptions with their reasons."""
 
 import signal
 import threading
@@ -12,8 +12,8 @@ import pytest
 from framework.daemon import Daemon
 from framework.raw_session import RawSession
 from framework.requests import Refused, outcome
-from framework.shared_stores import KEY, STORES
 from framework.store_link import StoreLink
+from framework.stores import KEY, STORES
 from framework.unary_client import UnaryClient
 from framework.waiting import TIMEOUT, boot_now, until
 from framework.watcher import Watcher, short

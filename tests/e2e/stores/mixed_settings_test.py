@@ -9,7 +9,6 @@ from framework.raw_session import RawSession
 from framework.redis_cluster import RedisCluster
 from framework.redis_server import RedisServer
 from framework.requests import Refused, outcome
-from framework.stores import running_store
 from framework.unary_client import UnaryClient
 from framework.waiting import until
 
@@ -58,9 +57,8 @@ def test_a_lowered_max_lease_applies_when_the_last_greater_one_has_left(redis_se
 
 
 @pytest.fixture(params=["redis", "cluster", "redlock"])
-def any_redis(request, folder):
-    with running_store(request.param, folder) as url:
-        yield url
+def any_redis(request, new_store):
+    return new_store(request.param)
 
 
 def test_a_daemon_that_raises_max_lease_renews_and_resumes_before_it_grants(any_redis):

@@ -43,6 +43,7 @@ def session_at(stack, daemon):
     return stack.enter_context(RawSession(daemon.address, lease=LEASE, ttl=LEASE))
 
 
+@pytest.mark.extended
 def test_on_a_slow_store_contended_locks_stay_held_and_new_daemons_connect(stack, urls, link):
     daemons = start(stack, urls, link, f"--max-lease={LEASE}s")
     holds = {daemon.store: session_at(stack, daemon).acquire("job") for daemon in daemons}
@@ -58,6 +59,7 @@ def test_on_a_slow_store_contended_locks_stay_held_and_new_daemons_connect(stack
         daemon.wait_serving(90)
 
 
+@pytest.mark.extended
 def test_a_connection_that_is_dropped_silently_is_replaced_before_the_response_timeout(stack, urls, link):
     pooler = stack.enter_context(PgBouncer(stack.enter_context(PostgresServer())))
     daemons = start(stack, [*urls, pooler.url], link, "--max-lease=5m")
@@ -85,6 +87,7 @@ def test_a_renewal_waits_for_a_replica_that_lags(stack, folder):
     assert renewal.result().lease.seconds > 0
 
 
+@pytest.mark.extended
 def test_a_pipeline_survives_a_refused_statement_and_a_reset(stack, link):
     server = stack.enter_context(PostgresServer())
     (daemon,) = start(stack, [server.url], link)
@@ -145,6 +148,7 @@ def await_commit(server, routine):
     until(lambda: server.sql("SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query ~ %s", routine), TIMEOUT, f"{routine} commits")
 
 
+@pytest.mark.extended
 def test_a_daemon_joins_without_waiting_for_the_slow_commit_of_another(stack, replicated):
     server, standby = replicated
     stack.enter_context(Daemon(server.url, "--max-lease=5m"))
@@ -156,6 +160,7 @@ def test_a_daemon_joins_without_waiting_for_the_slow_commit_of_another(stack, re
     newcomer.wait_serving(30)
 
 
+@pytest.mark.extended
 def test_a_daemon_that_joins_during_a_slow_commit_does_not_lock_the_others_out(stack, replicated):
     server, standby = replicated
     stack.enter_context(Daemon(server.url)).kill()  # its row stays, and only the newcomer can lock it
@@ -178,6 +183,7 @@ def test_a_postgres_commit_may_wait_for_a_slow_standby(stack, replicated, pooled
     assert renewal.result().lease.seconds > 0
 
 
+@pytest.mark.extended
 def test_a_name_that_resolves_more_slowly_than_the_response_timeout_is_reached(stack, folder, urls):
     env = {**preload(folder, "slow_dns_shim"), "GRPC_DNS_RESOLVER": "native"}
     named = [url.replace("127.0.0.1", "slow.test") for url in urls]

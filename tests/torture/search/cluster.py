@@ -6,10 +6,10 @@ from typing import ClassVar
 
 import redis
 from load import TAGS
-from schedule import NotApplicable, pick
 
 from framework.redis_cluster import SLOTS, RedisCluster
 from framework.waiting import until
+from schedule import NotApplicable, pick
 from servers import RedisTopology, Server
 
 

@@ -2,11 +2,10 @@
 """Three members of etcd or ZooKeeper."""
 from typing import ClassVar
 
-from schedule import NotApplicable, pick
-
 from framework.etcd_group import EtcdGroup
 from framework.waiting import boot_now
 from framework.zookeeper_group import ZooKeeperGroup
+from schedule import NotApplicable, pick
 
 
 class Consensus:

@@ -4,11 +4,10 @@ import math
 import signal
 import threading
 
-from schedule import NotApplicable, pick
-
 from framework.daemon import Daemon
 from framework.relay import Relay
 from framework.waiting import boot_now
+from schedule import NotApplicable, pick
 
 WEIGHTS = {"daemon-joins": 3, "daemon-crashes": 3, "daemon-drains": 3, "daemon-pauses": 3}
 OPERATIONS = {*WEIGHTS, "connections-break"}

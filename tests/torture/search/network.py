@@ -2,10 +2,9 @@
 """The operations on the links between the daemons and the store."""
 import threading
 
-from schedule import NotApplicable, pick
-
 from framework.store_link import StoreLink
 from framework.waiting import boot_now
+from schedule import NotApplicable, pick
 
 OPERATIONS = ("slow-store", "slow-link", "outage")
 _UNIX = "redis+unix://"

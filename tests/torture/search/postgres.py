@@ -4,9 +4,9 @@ from contextlib import suppress
 from typing import ClassVar
 
 import psycopg2
-from schedule import NotApplicable, pick
 
 from framework.postgres_server import PgBouncer, PostgresServer, url_of
+from schedule import NotApplicable, pick
 
 
 class Postgres:

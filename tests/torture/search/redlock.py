@@ -3,9 +3,9 @@
 from typing import ClassVar
 
 from fleet import Fleet
-from schedule import NotApplicable, Timeline, pick
 
 from framework.redis_server import store_url
+from schedule import NotApplicable, Timeline, pick
 from servers import RedisTopology, Server
 
 _SPARES = 3

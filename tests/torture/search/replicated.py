@@ -2,11 +2,10 @@
 """A primary with one or two replicas, behind Sentinel or behind an address that moves."""
 from typing import ClassVar
 
-from schedule import NotApplicable, pick
-
 from framework.relay import Relay
 from framework.sentinel_group import NAME, SentinelGroup
 from framework.waiting import boot_now, until
+from schedule import NotApplicable, pick
 from servers import RedisTopology, Server
 
 

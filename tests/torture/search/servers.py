@@ -5,9 +5,9 @@ import shutil
 from contextlib import suppress
 
 import redis
-from schedule import pick
 
 from framework.redis_server import RedisNode
+from schedule import pick
 
 _STALLS = (1.0, 2.5, 4.0)
 _RESTARTS = ("empty", "from a stale RDB", "from its AOF")

@@ -14,13 +14,13 @@ from fleet import OPERATIONS, WEIGHTS, Fleet
 from load import TAGS, Load, tag_of
 from redlock import Redlock, RedlockOfFive
 from replicated import MovingAddress, Sentinel
-from schedule import NotApplicable, Timeline
 
 from cluster import Cluster, ValkeyCluster
 from framework.requests import Refused
 from framework.unary_client import UnaryClient
 from framework.waiting import boot_now
 from postgres import PooledPostgres, Postgres, SynchronousPostgres
+from schedule import NotApplicable, Timeline
 
 TOPOLOGIES = {"sentinel": Sentinel, "address": MovingAddress, "cluster": Cluster, "valkey": ValkeyCluster, "etcd": Etcd,
               "zookeeper": ZooKeeper, "postgres": Postgres, "postgres-sync": SynchronousPostgres, "pgbouncer": PooledPostgres,
