@@ -26,6 +26,7 @@
 #include "server/fleet/own_info.h"
 #include "server/front/front.h"
 #include "server/front/store_identity.h"
+#include "server/grpc/connections.h"
 #include "server/grpc_server.h"
 #include "server/http/api.h"
 #include "server/loop/engine_loop.h"

@@ -11,7 +11,7 @@
 #include <optional>
 
 #include "absl/container/flat_hash_map.h"
-#include "server/front/services.h"
+#include "server/grpc/services.h"
 #include "server/net/connection_acceptor.h"
 #include "server/net/known_socket.h"
 #include "server/net/tls_credentials.h"

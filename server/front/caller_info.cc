@@ -47,14 +47,6 @@ engine::ClientInfo DescribeCaller(const Front& front, const Connection& connecti
 
 }  // namespace
 
-HeaderLookup HeadersOf(const grpc::ServerContext& context) {
-  return [&context](const char* name) -> absl::string_view {
-    const auto header = context.client_metadata().find(name);
-    if (header == context.client_metadata().end()) return {};
-    return {header->second.data(), header->second.size()};
-  };
-}
-
 ProcessClaim ClaimOf(const v1::ClientProcess& process) {
   return {process.boot_id(),
           process.pid_namespace(),

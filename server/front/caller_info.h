@@ -3,8 +3,6 @@
 // Describes the program behind a call, from its metadata and its connection.
 #pragma once
 
-#include <grpcpp/server_context.h>
-
 #include <functional>
 #include <string>
 
@@ -16,7 +14,6 @@ namespace holdfast::server {
 
 // Returns the value of a header, given its name in lower case, or an empty string.
 using HeaderLookup = std::function<absl::string_view(const char* name)>;
-HeaderLookup HeadersOf(const grpc::ServerContext& context);
 
 ProcessClaim ClaimOf(const v1::ClientProcess& process);
 

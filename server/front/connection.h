@@ -4,7 +4,6 @@
 // be under way for them in either direction. So a client gains nothing by having many streams.
 #pragma once
 
-#include <grpcpp/server_context.h>
 #include <grpcpp/support/byte_buffer.h>
 
 #include <atomic>
@@ -16,15 +15,11 @@
 #include <string>
 #include <utility>
 
-#include "absl/container/flat_hash_map.h"
 #include "server/access/credentials.h"
-#include "server/front/bulk_thread.h"
 #include "server/loop/byte_budget.h"
 #include "server/net/client_socket.h"
 #include "server/net/unix_peers.h"
 #include "src/base/shared_text.h"
-
-struct grpc_auth_context;
 
 namespace holdfast::server {
 
@@ -78,42 +73,6 @@ struct Connection {
  private:
   std::mutex process_mutex_;
   std::shared_ptr<const LocalProcess> process_;  // guarded by process_mutex_
-};
-
-// Thread-safe. Outlives the calls.
-class Connections {
- public:
-  // `bulk` does what waited for room; it outlives them.
-  Connections(size_t max_unsent_bytes, const CancelBounds& cancels, BulkThread* bulk,
-              bool has_policy = false)
-      : max_unsent_bytes_(max_unsent_bytes),
-        has_policy_(has_policy),
-        bulk_(bulk),
-        sockets_(cancels) {}
-
-  // A connection was accepted, and gRPC gets it after this.
-  void Add(int file, bool encrypted) { sockets_.Add(file, encrypted); }
-  // See UnixPeers::Add.
-  bool AddUnixPeer(int file, const FileId& listener, absl::FunctionRef<void()> hand_over) {
-    return unix_peers_.Add(file, listener, hand_over);
-  }
-
-  // That of a call. Calls that are under way at the same time have the same one if they came over
-  // the same connection, and only then.
-  std::shared_ptr<Connection> Of(grpc::ServerContextBase& context);
-
- private:
-  struct Known;
-  using Id = grpc_auth_context*;
-
-  const size_t max_unsent_bytes_;
-  const bool has_policy_;
-  BulkThread* const bulk_;
-  ClientSockets sockets_;
-  UnixPeers unix_peers_;
-  std::mutex mutex_;
-  uint64_t last_lane_ = uint64_t{1} << 63;               // never a channel's number
-  absl::flat_hash_map<Id, std::weak_ptr<Known>> known_;  // guarded by mutex_
 };
 
 }  // namespace holdfast::server

@@ -1,10 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What every call needs, and how failures look on the wire.
+// What every call needs, whichever API it came through.
 #pragma once
-
-#include <grpcpp/server_context.h>
-#include <grpcpp/support/status.h>
 
 #include <functional>
 #include <optional>
@@ -24,6 +21,7 @@
 
 namespace holdfast::server {
 
+class Connections;
 class Doctor;
 class StoreIdentity;
 
@@ -31,7 +29,7 @@ class StoreIdentity;
 struct Front : HandshakeOptions {
   EngineLoop* loop;
   const Clock* clock;
-  Connections* connections;
+  Connections* connections;  // server/grpc/connections.h
   BulkThread* bulk;
   NewsBytes* news;
   IdSource* ids;                                             // thread-safe
@@ -53,10 +51,6 @@ inline constexpr size_t kMaxAnswerBytes = 1 << 20;
 // The head of the one command of a call, received now. `principal` is the call's.
 engine::CommandHead HeadFor(const Front& front, const Connection& connection,
                             const Principal& principal, uint64_t channel);
-
-// The status as gRPC has it; an error's reason, field and details are added to the call's trailing
-// metadata as proto/holdfast/v1/types.proto says. Once a call, before it is finished.
-grpc::Status ToGrpcStatus(const absl::Status& status, grpc::ServerContext& context);
 
 // The queue into the engine is full.
 absl::Status QueueFull();

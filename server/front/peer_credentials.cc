@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/front/peer_credentials.h"
 
-#include <grpc/grpc_security.h>
-
 #include <algorithm>
 #include <utility>
 #include <vector>
@@ -15,15 +13,6 @@
 
 namespace holdfast::server {
 namespace {
-
-std::vector<std::string> PropertiesOf(const grpc_auth_context* context, const char* name) {
-  std::vector<std::string> values;
-  grpc_auth_property_iterator all = grpc_auth_context_find_properties_by_name(context, name);
-  while (const grpc_auth_property* const property = grpc_auth_property_iterator_next(&all)) {
-    values.emplace_back(property->value, property->value_length);
-  }
-  return values;
-}
 
 // An authority may check each kind of name differently, so no kind can pose as another.
 std::vector<std::string> CertificateNamesOf(CertificateSubject subject) {
@@ -58,16 +47,6 @@ std::string IpAddressOf(absl::string_view peer) {
 
 bool IsOnThisHost(absl::string_view peer) {
   return absl::StartsWith(peer, "unix") || IsLoopbackAddress(IpAddressOf(peer));
-}
-
-PeerCredentials PeerCredentialsOf(const grpc_auth_context* context, std::string peer) {
-  const bool tls =
-      std::ranges::count(PropertiesOf(context, GRPC_TRANSPORT_SECURITY_TYPE_PROPERTY_NAME),
-                         GRPC_SSL_TRANSPORT_SECURITY_TYPE) > 0;
-  return PeerCredentialsOf(std::move(peer), tls,
-                           {PropertiesOf(context, GRPC_X509_SAN_PROPERTY_NAME),
-                            PropertiesOf(context, GRPC_PEER_URI_PROPERTY_NAME),
-                            PropertiesOf(context, GRPC_X509_CN_PROPERTY_NAME)});
 }
 
 PeerCredentials PeerCredentialsOf(std::string peer, bool tls, CertificateSubject subject) {

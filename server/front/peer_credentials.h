@@ -6,8 +6,6 @@
 
 #include "server/access/credentials.h"
 
-struct grpc_auth_context;
-
 namespace holdfast::server {
 
 // The names in a verified client certificate.
@@ -19,8 +17,6 @@ struct CertificateSubject {
 
 // Of a TCP connection.
 PeerCredentials PeerCredentialsOf(std::string peer, bool tls, CertificateSubject subject);
-// Of a connection that gRPC has accepted. `peer` is gRPC's name for the other end.
-PeerCredentials PeerCredentialsOf(const grpc_auth_context* context, std::string peer);
 PeerCredentials PeerCredentialsOf(UnixPeer peer);
 
 // `peer` is like "ipv4:127.0.0.1:7000", "ipv6:%5B::1%5D:7000" or "unix:". The last has no IP

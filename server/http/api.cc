@@ -51,7 +51,7 @@ class RunningApi final : public HttpApi {
 
  private:
   const std::string url_;
-  HttpEventLoop loop_;
+  CallLoop loop_;
   HttpRouter router_;
   std::optional<HttpTransport> transport_;
 };

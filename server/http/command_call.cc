@@ -8,16 +8,25 @@
 namespace holdfast::server {
 namespace {
 
-class CommandCall final : public HttpCall {
+class CommandCall final : public EngineCall {
  public:
-  CommandCall(const HttpCaller& caller, AuditResult audit)
-      : HttpCall(caller), audit_(std::move(audit)) {}
-  using HttpCall::Begin;
+  CommandCall(const Caller& caller, HttpClient* client, AuditResult audit)
+      : EngineCall(caller), client_(client), audit_(std::move(audit)) {}
+
+  void Start(engine::Command command) {
+    const bool cancellable = std::holds_alternative<engine::Acquire>(command);
+    client_->Defer(cancellable, [self = Shared(this)] {
+      self->client_ = nullptr;
+      self->CloseChannel(engine::StreamEnd::kByClient);
+    });
+    OpenChannel(std::move(command));
+  }
 
  private:
   void OnEvent(const engine::Event& event) override {
     if (const auto* const grant = ResultOf<engine::Grant>(event)) {
-      CanRespond() ? Respond(GrantResponse(*grant)) : Send(engine::Undo{{*grant}});
+      const bool can_respond = client_ != nullptr && !client_->HasHungUp();
+      can_respond ? Respond(GrantResponse(*grant)) : Send(engine::Undo{{*grant}});
     } else if (const auto* const refusal = ResultOf<engine::NotAcquired>(event)) {
       Respond(Problem(*refusal));
     } else if (const auto* const renewal = ResultOf<engine::RenewAnswer>(event)) {
@@ -32,18 +41,23 @@ class CommandCall final : public HttpCall {
 
   void OnError(const absl::Status& error) override {
     if (audit_ != nullptr) audit_(error);
-    HttpCall::OnError(error);
+    AuditDenial(error);
+    Respond(Problem(error));
   }
 
-  void OnGone() override { CloseChannel(engine::StreamEnd::kByClient); }
+  void Respond(HttpResponse response) {
+    if (client_ != nullptr) std::exchange(client_, nullptr)->Respond(std::move(response));
+  }
 
+  HttpClient* client_;  // null once it has gone or has its response
   const AuditResult audit_;
 };
 
 }  // namespace
 
-void StartCommandCall(const HttpCaller& caller, engine::Command command, AuditResult audit) {
-  std::make_shared<CommandCall>(caller, std::move(audit))->Begin(std::move(command));
+void StartCommandCall(const Caller& caller, HttpClient& client, engine::Command command,
+                      AuditResult audit) {
+  std::make_shared<CommandCall>(caller, &client, std::move(audit))->Start(std::move(command));
 }
 
 }  // namespace holdfast::server

@@ -4,8 +4,8 @@
 #pragma once
 
 #include "absl/container/flat_hash_set.h"
+#include "server/front/call_loop.h"
 #include "server/http/client.h"
-#include "server/http/event_loop.h"
 #include "server/loop/engine_loop.h"
 
 namespace holdfast::server {
@@ -14,7 +14,7 @@ namespace holdfast::server {
 // clients check, and a loop that has stalled leaves them without a response.
 class HttpHealth {
  public:
-  HttpHealth(EngineLoop* engine, HttpEventLoop* loop) : engine_(*engine), loop_(*loop) {}
+  HttpHealth(EngineLoop* engine, CallLoop* loop) : engine_(*engine), loop_(*loop) {}
 
   void Check(HttpClient& client);
 
@@ -22,7 +22,7 @@ class HttpHealth {
   void Answer(const absl::Status& health);
 
   EngineLoop& engine_;
-  HttpEventLoop& loop_;
+  CallLoop& loop_;
   absl::flat_hash_set<HttpClient*> waiting_;
   bool asking_ = false;
 };

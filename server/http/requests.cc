@@ -123,7 +123,7 @@ absl::Status SetField(const json& value, const FieldDescriptor* field, absl::str
   }
 }
 
-// Skips the allowed names that the message lacks: the caller decodes those.
+// Skips nested objects, and the allowed names that the message lacks: the caller decodes those.
 absl::Status SetFields(const json& object, FieldNames allowed, Message& to,
                        absl::string_view prefix = "") {
   for (const auto& [key, value] : object.get_ref<const json::object_t&>()) {
@@ -133,7 +133,7 @@ absl::Status SetFields(const json& object, FieldNames allowed, Message& to,
           name, absl::StrCat("is an unknown field; the fields are ", absl::StrJoin(allowed, ", ")));
     }
     const FieldDescriptor* const field = to.GetDescriptor()->FindFieldByName(key);
-    if (field == nullptr) continue;
+    if (field == nullptr || field->message_type() == v1::ClientProcess::descriptor()) continue;
     if (absl::Status status = SetField(value, field, name, to); !status.ok()) return status;
   }
   return absl::OkStatus();
@@ -160,22 +160,16 @@ absl::Status DecodeAcquire(absl::string_view body, v1::AcquireRequest& request) 
   return status.ok() ? SetFields(object, kAcquireFields, request) : status;
 }
 
-absl::Status DecodeHold(absl::string_view body, v1::AcquireRequest& request,
-                        v1::ClientProcess& process) {
+absl::Status DecodeHold(absl::string_view body, v1::HoldRequest& request) {
   std::vector<absl::string_view> allowed(std::begin(kAcquireFields), std::end(kAcquireFields));
   allowed.emplace_back("process");
   json object;
   absl::Status status = ParseObject(body, object);
   if (status.ok()) status = SetFields(object, allowed, request);
   if (!status.ok()) return status;
-  if (request.has_max_hold() && DurationOf(request.max_hold()) == absl::ZeroDuration()) {
-    return BadField(
-        "max_hold",
-        "must not be 0 for a hold, because a frozen client would keep the lock forever");
-  }
   if (!object.contains("process")) return absl::OkStatus();
   if (!object["process"].is_object()) return BadField("process", "must be an object");
-  status = SetFields(object["process"], kProcessFields, process, "process.");
+  status = SetFields(object["process"], kProcessFields, *request.mutable_process(), "process.");
   // Otherwise the client would expect a release at its end, and not get one.
   constexpr std::pair<const char*, const char*> kRequired[] = {
       {"pid", "must be the id of the process that does the work"},
@@ -185,7 +179,6 @@ absl::Status DecodeHold(absl::string_view body, v1::AcquireRequest& request,
     if (!object["process"].contains(name))
       status.Update(BadField(absl::StrCat("process.", name), rule));
   }
-  absl::StripAsciiWhitespace(process.mutable_boot_id());
   return status;
 }
 

@@ -9,14 +9,13 @@
 #include "absl/status/statusor.h"
 #include "holdfast/v1/admin.pb.h"
 #include "holdfast/v1/lock.pb.h"
-#include "server/http/handle.h"
+#include "server/hold/handle.h"
 #include "server/http/message.h"
 
 namespace holdfast::server {
 
 absl::Status DecodeAcquire(absl::string_view body, v1::AcquireRequest& request);
-absl::Status DecodeHold(absl::string_view body, v1::AcquireRequest& request,
-                        v1::ClientProcess& process);
+absl::Status DecodeHold(absl::string_view body, v1::HoldRequest& request);
 absl::Status DecodeRenew(absl::string_view body, v1::RenewRequest& request);
 absl::Status DecodeRelease(absl::string_view body, LockHandle& handle);
 absl::Status DecodeForceRelease(absl::string_view body, v1::ForceReleaseRequest& request);

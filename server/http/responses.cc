@@ -12,7 +12,7 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/strip.h"
 #include "server/codec/convert.h"
-#include "src/base/limits.h"
+#include "server/hold/release_call.h"
 #include "src/base/status.h"
 #include "src/engine/api/errors.h"
 
@@ -85,6 +85,7 @@ json MessageJson(const Message& from) {  // NOLINT(misc-no-recursion): no messag
 }
 
 unsigned HttpStatusOf(const absl::Status& error) {
+  if (MeansLockHasEnded(error)) return 410;
   switch (ReasonOf(error)) {
     case Reason::kInvalidField:
       return 400;
@@ -92,14 +93,6 @@ unsigned HttpStatusOf(const absl::Status& error) {
       return 401;
     case Reason::kPermissionDenied:
       return 403;
-    case Reason::kNotOwner:
-    case Reason::kLeaseExpired:
-    case Reason::kCommandForgotten:
-    case Reason::kSessionNotFound:
-    case Reason::kSessionExpired:
-    case Reason::kSessionClosed:
-    case Reason::kTakenOver:
-      return 410;
     case Reason::kCommandMismatch:
       return 422;
     case Reason::kLimitReached:
@@ -145,16 +138,13 @@ json ValidityJson(const Validity& validity) {
 // `lease` is a Grant or a RenewAnswer.
 template <typename Lease>
 json LeaseJson(const Lease& lease) {
-  const absl::Duration max_hold = lease.max_hold_remaining.value_or(absl::InfiniteDuration());
-  json object =
-      ValidityJson({lease.waited, std::min(lease.lease, max_hold) - SafetyMargin(lease.lease)});
-  if (lease.max_hold_remaining.has_value()) object["max_hold_remaining_ms"] = WholeMillis(max_hold);
+  json object = ValidityJson(ValidityOf(lease));
+  if (lease.max_hold_remaining.has_value())
+    object["max_hold_remaining_ms"] = WholeMillis(*lease.max_hold_remaining);
   return object;
 }
 
-json GrantJson(const engine::Grant& grant, std::optional<LockHandle::Session> session) {
-  const LockHandle handle{{grant.token, grant.name.ns, grant.name.key, grant.owner, grant.hold_id},
-                          std::move(session)};
+json GrantJson(const engine::Grant& grant, const LockHandle& handle) {
   json object = LeaseJson(grant);
   object["handle"] = handle.Serialize();
   object["fencing_token"] = grant.token;
@@ -197,7 +187,7 @@ HttpResponse Problem(const engine::NotAcquired& refusal) {
 }
 
 HttpResponse GrantResponse(const engine::Grant& grant) {
-  return JsonResponse(GrantJson(grant, std::nullopt));
+  return JsonResponse(GrantJson(grant, LockHandle::Of(grant, std::nullopt)));
 }
 
 HttpResponse RenewResponse(const engine::RenewAnswer& renewal) {
@@ -220,9 +210,8 @@ HttpResponse InspectResponse(const engine::InspectAnswer& lock) {
 
 HttpResponse HealthyResponse() { return JsonResponse({{"healthy", true}}); }
 
-HttpResponse HoldResponse(const engine::Grant& grant, const LockHandle::Session& session,
-                          bool direct) {
-  json members = GrantJson(grant, session);
+HttpResponse HoldResponse(const engine::Grant& grant, const LockHandle& handle, bool direct) {
+  json members = GrantJson(grant, handle);
   members["direct"] = direct;
   return {200,
           EventLine("granted", std::move(members)),

@@ -7,17 +7,12 @@
 #include <string>
 
 #include "absl/status/status.h"
-#include "server/http/handle.h"
+#include "server/hold/handle.h"
+#include "server/hold/validity.h"
 #include "server/http/message.h"
 #include "src/engine/api/commands.h"
 
 namespace holdfast::server {
-
-// The client may rely on its lock until `elapsed` + `remaining` after it sent the request.
-struct Validity {
-  absl::Duration elapsed;
-  absl::Duration remaining;
-};
 
 // RFC 9457 problem documents.
 HttpResponse Problem(const absl::Status& error);
@@ -32,8 +27,7 @@ HttpResponse InspectResponse(const engine::InspectAnswer& lock);
 HttpResponse HealthyResponse();
 
 // The start of a hold's stream, and its further lines.
-HttpResponse HoldResponse(const engine::Grant& grant, const LockHandle::Session& session,
-                          bool direct);
+HttpResponse HoldResponse(const engine::Grant& grant, const LockHandle& handle, bool direct);
 std::string ValidLine(const Validity& validity);
 std::string DrainingLine(absl::Duration limit);
 std::string LostLine(LossReason reason);

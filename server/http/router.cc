@@ -13,12 +13,13 @@
 #include "absl/strings/str_cat.h"
 #include "server/codec/convert.h"
 #include "server/front/caller_info.h"
+#include "server/hold/idempotency.h"
+#include "server/hold/release_call.h"
 #include "server/http/command_call.h"
 #include "server/http/embedded_openapi.h"
-#include "server/http/idempotency.h"
+#include "server/http/hold_responders.h"
 #include "server/http/origin.h"
 #include "server/http/peer.h"
-#include "server/http/release_call.h"
 #include "server/http/requests.h"
 #include "server/http/responses.h"
 #include "server/net/exposure.h"
@@ -116,7 +117,10 @@ void HttpRouter::Handle(HttpClient& client, const HttpRequest& request) {
   engine::CommandHead head =
       HeadFor(front_, *client.identity, *principal, front_.loop->NewChannel());
   const absl::Status status = (this->*route->start)(
-      {{front_, loop_, client, *principal, std::move(head)}, request, *std::move(key)});
+      {{front_, loop_, client.identity->peer.address, *principal, std::move(head)},
+       client,
+       request,
+       *std::move(key)});
   if (!status.ok()) client.Respond(Problem(status));
 }
 
@@ -131,6 +135,8 @@ absl::Status HttpRouter::Identify(HttpClient& client) const {
   client.identity = std::make_unique<Connection>(front_.loop->NewChannel(), std::move(name),
                                                  *std::move(peer), front_.max_unsent_bytes,
                                                  /*later=*/nullptr, /*its_socket=*/nullptr);
+  client.identity->accepted =
+      AcceptedSocket{KnownSocket(client.file()), listener_.port != 0, listener_.socket_file};
   return absl::OkStatus();
 }
 
@@ -170,54 +176,37 @@ absl::Status HttpRouter::CheckRoomToStay(HttpClient& client, int file) const {
               "LimitNOFILE=)");
 }
 
-absl::StatusOr<engine::Acquire> HttpRouter::ToCommand(const Request& request,
-                                                      v1::AcquireRequest message) const {
-  message.set_traceparent(request.http.Header("traceparent"));
-  absl::StatusOr<engine::Acquire> command =
-      ToAcquire(std::move(message), request.head, front_.default_namespace);
-  if (command.ok()) {
-    command->owner = IdempotentOwner(request.idempotency_key, request.http.path,
-                                     request.head.principal, command->name);
-  }
-  return command;
-}
-
 absl::Status HttpRouter::Acquire(const Request& request) {
   v1::AcquireRequest message;
   absl::Status status = DecodeAcquire(request.http.body, message);
   if (status.ok() && DurationOf(message.wait()) > absl::ZeroDuration())
     status = CheckRoomToStay(request.client, request.client.file());
   if (!status.ok()) return status;
-  absl::StatusOr<engine::Acquire> command = ToCommand(request, std::move(message));
+  message.set_traceparent(request.http.Header("traceparent"));
+  absl::StatusOr<engine::Acquire> command =
+      ToAcquire(std::move(message), request.head, front_.default_namespace);
   if (!command.ok()) return command.status();
+  command->owner = IdempotentOwner(request.idempotency_key, request.http.path,
+                                   request.head.principal, command->name);
   command->command_id = IdempotentCommandId(request.idempotency_key, request.http.path);
   command->client = SessionlessClientOf(front_, *request.client.identity, HeadersOf(request.http),
                                         request.head.principal);
-  StartCommandCall(request, *std::move(command));
+  StartCommandCall(request, request.client, *std::move(command));
   return absl::OkStatus();
 }
 
 absl::Status HttpRouter::Hold(const Request& request) {
-  v1::AcquireRequest message;
-  v1::ClientProcess claim;
-  absl::Status status = DecodeHold(request.http.body, message, claim);
+  v1::HoldRequest message;
+  absl::Status status = DecodeHold(request.http.body, message);
   if (status.ok()) status = CheckRoomToStay(request.client, request.client.file());
   // Watching the process takes a second file, long after the connection got its own.
-  if (status.ok() && claim.pid() != 0 && !front_.behind_proxy)
+  if (status.ok() && message.process().pid() != 0 && !front_.behind_proxy)
     status = CheckRoomToStay(request.client, NextProcessFile(request.client.file()));
   if (!status.ok()) return status;
-  absl::StatusOr<engine::Acquire> command = ToCommand(request, std::move(message));
-  if (!command.ok()) return command.status();
-  // Over TCP the watched process is the client's own, so a local tunnel gives no false proof.
-  claim.set_port(listener_.port);
-  const AcceptedSocket socket{KnownSocket(request.client.file()), listener_.port != 0,
-                              listener_.socket_file};
-  auto process = front_.behind_proxy ? nullptr : LocalProcess::Find(socket, ClaimOf(claim));
-  engine::ClientInfo client = *SessionClientOf(front_, *request.client.identity,
-                                               HeadersOf(request.http), request.head.principal, "");
-  if (client.pid == 0) client.pid = claim.pid();
-  std::make_shared<HoldCall>(request, &holds_, *std::move(command), std::move(process))
-      ->Start(std::make_shared<engine::ClientInfo>(std::move(client)));
+  message.set_traceparent(request.http.Header("traceparent"));
+  message.set_command_id(request.idempotency_key);
+  HoldCall::Start(request, &holds_, message, *request.client.identity, HeadersOf(request.http),
+                  HoldResponderFor(request.client));
   return absl::OkStatus();
 }
 
@@ -228,21 +217,16 @@ absl::Status HttpRouter::Renew(const Request& request) {
   absl::StatusOr<engine::Renew> command =
       ToRenew(std::move(message), request.head, front_.default_namespace);
   if (!command.ok()) return command.status();
-  StartCommandCall(request, *std::move(command));
+  StartCommandCall(request, request.client, *std::move(command));
   return absl::OkStatus();
 }
 
 absl::Status HttpRouter::Release(const Request& request) {
   LockHandle handle;
   if (absl::Status status = DecodeRelease(request.http.body, handle); !status.ok()) return status;
-  engine::ClientPtr client;
-  if (handle.session.has_value()) {
-    client = SessionClientOf(front_, *request.client.identity, HeadersOf(request.http),
-                             request.head.principal, "");
-  }
-  StartReleaseCall(request, &holds_, std::move(handle),
-                   IdempotentCommandId(request.idempotency_key, request.http.path),
-                   std::move(client));
+  StartReleaseCall(request, &holds_, std::move(handle), request.idempotency_key,
+                   *request.client.identity, HeadersOf(request.http),
+                   ReleaseResponderFor(request.client));
   return absl::OkStatus();
 }
 
@@ -257,17 +241,17 @@ absl::Status HttpRouter::ForceRelease(const Request& request) {
   AuditResult audit;
   if (front_.access->Allows(request.principal, engine::Action::kForceRelease, command->name))
     audit = Audit(*command, request.client.identity->peer.address);
-  StartCommandCall(request, *std::move(command), std::move(audit));
+  StartCommandCall(request, request.client, *std::move(command), std::move(audit));
   return absl::OkStatus();
 }
 
 absl::Status HttpRouter::Inspect(const Request& request) {
   v1::InspectRequest message;
   if (absl::Status status = DecodeInspect(request.http.query, message); !status.ok()) return status;
-  StartCommandCall(
-      request, engine::Inspect{
-                   request.head,
-                   {NamespaceOr(message.namespace_(), front_.default_namespace), message.key()}});
+  StartCommandCall(request, request.client,
+                   engine::Inspect{request.head,
+                                   {NamespaceOr(message.namespace_(), front_.default_namespace),
+                                    message.key()}});
   return absl::OkStatus();
 }
 

@@ -6,12 +6,11 @@
 #include <cstdint>
 #include <string>
 
-#include "holdfast/v1/requests.pb.h"
+#include "server/front/call_loop.h"
 #include "server/front/front.h"
+#include "server/hold/hold_call.h"
 #include "server/http/client.h"
-#include "server/http/event_loop.h"
 #include "server/http/health.h"
-#include "server/http/hold_call.h"
 
 namespace holdfast::server {
 
@@ -27,13 +26,14 @@ class HttpRouter {
     int first_reserved_file = 0;
   };
 
-  HttpRouter(const Front& front, HttpEventLoop* loop, const Listener& listener)
+  HttpRouter(const Front& front, CallLoop* loop, const Listener& listener)
       : front_(front), loop_(*loop), listener_(listener), health_(front.loop, loop) {}
 
   void Handle(HttpClient& client, const HttpRequest& request);
 
  private:
-  struct Request : HttpCaller {
+  struct Request : Caller {
+    HttpClient& client;  // it has its identity
     const HttpRequest& http;
     std::string idempotency_key;
   };
@@ -44,8 +44,6 @@ class HttpRouter {
   // `file` is the highest that the client would keep. A refused client is closed after the
   // response.
   absl::Status CheckRoomToStay(HttpClient& client, int file) const;
-  absl::StatusOr<engine::Acquire> ToCommand(const Request& request,
-                                            v1::AcquireRequest message) const;
 
   // Each starts a call, or returns the error to respond with.
   absl::Status Acquire(const Request& request);
@@ -56,7 +54,7 @@ class HttpRouter {
   absl::Status Inspect(const Request& request);
 
   const Front& front_;
-  HttpEventLoop& loop_;
+  CallLoop& loop_;
   const Listener listener_;
   HoldsByOwner holds_;
   HttpHealth health_;

@@ -68,7 +68,7 @@ struct HttpTransport::Callbacks {
   }
 };
 
-HttpTransport::HttpTransport(ListenSocket socket, const TlsFiles* tls, HttpEventLoop* loop,
+HttpTransport::HttpTransport(ListenSocket socket, const TlsFiles* tls, CallLoop* loop,
                              HttpClient::Handler handler)
     : socket_(std::move(socket)), tls_(tls), loop_(*loop), handler_(std::move(handler)) {}
 

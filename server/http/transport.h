@@ -11,8 +11,8 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "server/config/tls_files.h"
+#include "server/front/call_loop.h"
 #include "server/http/client.h"
-#include "server/http/event_loop.h"
 #include "server/net/connection_acceptor.h"
 #include "server/net/listen_socket.h"
 
@@ -22,7 +22,7 @@ class HttpTransport {
  public:
   // `tls` is null for plaintext. It and `loop` outlive the transport, whose thread runs `loop`
   // and calls `handler`.
-  HttpTransport(ListenSocket socket, const TlsFiles* tls, HttpEventLoop* loop,
+  HttpTransport(ListenSocket socket, const TlsFiles* tls, CallLoop* loop,
                 HttpClient::Handler handler);
   // Gives unsent responses a second, and closes all connections.
   ~HttpTransport();
@@ -56,7 +56,7 @@ class HttpTransport {
 
   const ListenSocket socket_;
   const TlsFiles* const tls_;
-  HttpEventLoop& loop_;
+  CallLoop& loop_;
   const HttpClient::Handler handler_;
   absl::flat_hash_map<int, std::unique_ptr<HttpClient>> clients_;  // by file
   std::vector<int> handshakes_;  // files whose TLS handshake libmicrohttpd is to continue

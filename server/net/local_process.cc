@@ -20,6 +20,7 @@
 #include <utility>
 
 #include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "server/process/open_files.h"
 
@@ -178,6 +179,14 @@ FileId SocketFileOf(int listener) {
   socklen_t size = sizeof(address) - 1;  // keeps the path terminated
   const bool named = getsockname(listener, reinterpret_cast<sockaddr*>(&address), &size) == 0;
   return named && address.sun_family == AF_UNIX ? IdOfFile(address.sun_path) : FileId{};
+}
+
+uint32_t LocalPortOf(const AcceptedSocket& connection) {
+  uint32_t port = 0;
+  const bool found = connection.is_tcp && connection.socket.IfThere([&port](int socket) {
+    return absl::SimpleAtoi(EndpointOf(socket, getsockname).port, &port);
+  });
+  return found ? port : 0;
 }
 
 std::shared_ptr<const LocalProcess> LocalProcess::Find(const AcceptedSocket& connection,

@@ -47,6 +47,9 @@ struct AcceptedSocket {
   FileId listener_file = {};  // of a Unix socket
 };
 
+// The port at our end of a TCP connection. 0 for a Unix socket, or if the connection is gone.
+uint32_t LocalPortOf(const AcceptedSocket& connection);
+
 // Thread-safe. It keeps one file descriptor open.
 class LocalProcess {
  public:

@@ -25,7 +25,8 @@ set(patterns
   server/codec/{convert,decode,field_count}.cc
   server/config/{byte_size,option*,store_*,yaml_document}.cc
   server/session/resume_secret.cc
-  server/http/{handle,requests}.cc
+  server/hold/{handle,hold_request,idempotency}.cc
+  server/http/requests.cc
   server/process/random_ids.cc)
 list(JOIN patterns " " patterns)
 execute_process(COMMAND bash -c "ls ${patterns}" WORKING_DIRECTORY ${CMAKE_SOURCE_DIR}

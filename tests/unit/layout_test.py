@@ -68,6 +68,8 @@ INCLUDES = [
      r'|"server/(?!session/|codec/(convert|bad_command)\.h|config/connection_limits\.h)',
      "the handshake has no gRPC, threads, locks or random source, so that the simulator can run it",
      'server/session/a.cc: #include "server/process/random_ids.h"'),
+    (r"server/(http|metrics|admin)/", None, r'"server/grpc/', "what the APIs share lies in server/front/ and server/hold/",
+     'server/http/a.cc: #include "server/grpc/connections.h"'),
     (r"server/", None, r'"client/', "the server knows no client",
      'server/main.cc: #include "client/lib/client.h"'),
     (r"server/", r"server/config/store_factory\.cc", r'"src/store/\w+/',
@@ -126,7 +128,7 @@ EDGES = {
 LAYERS = {
     "src/engine": "api telemetry support records core holding waiting requests multikey observe session lifecycle .",
     "src/store/redis": "net protocol diagnosis scripting failover requests watch node cluster . linker",
-    "server": "process config access rpc codec session fleet loop diagnosis net standard front http metrics admin .",
+    "server": "process config access rpc codec session fleet loop diagnosis net standard front hold grpc http metrics admin .",
     "client/cli": "common process lease run hold top commands .",
 }
 # Files that lie with their topic and count as part of a lower layer.

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
+#include <tuple>
+
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "server/codec/convert.h"
+#include "server/hold/hold_request.h"
 #include "server/http/requests.h"
 #include "server/process/random_ids.h"
 #include "src/base/status.h"
@@ -20,19 +23,26 @@ bool IsDecoded(const absl::Status& status) {
   return status.ok();
 }
 
+auto FieldsOf(const engine::Acquire& command) {
+  return std::tie(command.name, command.wait, command.lease, command.max_hold, command.min_hold,
+                  command.mode, command.limit, command.ordering, command.note);
+}
+
 bool DecodesAsAcquire(absl::string_view body) {
   v1::AcquireRequest acquire;
-  v1::AcquireRequest hold;
-  v1::ClientProcess process;
+  v1::HoldRequest hold;
   const bool is_acquire = IsDecoded(server::DecodeAcquire(body, acquire));
-  if (!IsDecoded(server::DecodeHold(body, hold, process))) return is_acquire;
-  Require(!is_acquire || acquire.SerializeAsString() == hold.SerializeAsString(),
-          "a hold has the fields of an acquire");
+  if (!IsDecoded(server::DecodeHold(body, hold))) return is_acquire;
   Require(IsUtf8(hold.key()) && IsUtf8(hold.note()), "text is UTF-8");
-  Require(hold.owner().empty() && hold.session_id().empty() && hold.command_id().empty(),
+  const auto command = server::ToAcquire(hold, {}, "default");
+  if (!IsDecoded(command.status())) return true;
+  Require(command->max_hold != absl::ZeroDuration(), "a hold is never unlimited");
+  Require(command->owner.empty() && command->session_id.empty() && command->command_id.empty(),
           "a body names no owner, session or command");
-  const auto command = server::ToAcquire(std::move(hold), {}, "default");
-  Require(!command.ok() || command->max_hold != absl::ZeroDuration(), "a hold is never unlimited");
+  if (!is_acquire) return true;
+  const auto plain = server::ToAcquire(std::move(acquire), {}, "default");
+  Require(plain.ok() && FieldsOf(*plain) == FieldsOf(*command),
+          "a hold has the fields of an acquire");
   return true;
 }
 

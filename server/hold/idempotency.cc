@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/hold/idempotency.h"
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "server/session/resume_secret.h"
+
+namespace holdfast::server {
+namespace {
+
+constexpr char kIdempotentOwnerPrefix[] = "idempotency-key:";
+
+// A digest that is as hard to guess as the key.
+std::string DeriveFrom(absl::string_view idempotency_key, const std::string& scope) {
+  return ResumeSecret{absl::StrCat(idempotency_key, "\n")}.OwnerOf(scope);
+}
+
+}  // namespace
+
+std::string IdempotentOwner(absl::string_view idempotency_key, absl::string_view path,
+                            absl::string_view principal, const KeyName& name) {
+  if (idempotency_key.empty()) return "";
+  return kIdempotentOwnerPrefix +
+         DeriveFrom(idempotency_key, absl::StrCat(path, "\n", principal, "\n", name.ToString()));
+}
+
+std::string IdempotentCommandId(absl::string_view idempotency_key, absl::string_view path) {
+  return idempotency_key.empty() ? "" : DeriveFrom(idempotency_key, std::string(path));
+}
+
+bool IsIdempotentOwner(absl::string_view owner) {
+  return absl::StartsWith(owner, kIdempotentOwnerPrefix);
+}
+
+}  // namespace holdfast::server

@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Maps an Idempotency-Key, or the command_id of a hold, to the engine's owners and command ids.
+//
+// The store recognizes a repeated acquire by both together, so a retry at any daemon gets the same
+// grant. Each attempt of a hold has its own session, and re-enters the lock as the same owner.
+#pragma once
+
+#include <string>
+
+#include "absl/strings/string_view.h"
+#include "src/base/names.h"
+
+namespace holdfast::server {
+
+// For the release of another attempt's hold. A release without an id would be proof of a loss
+// (src/engine/holding/loss_reports.h).
+inline constexpr char kOtherAttemptCommandId[] = "other-attempt";
+
+// Both return an empty string for an empty `idempotency_key`.
+std::string IdempotentOwner(absl::string_view idempotency_key, absl::string_view path,
+                            absl::string_view principal, const KeyName& name);
+std::string IdempotentCommandId(absl::string_view idempotency_key, absl::string_view path);
+
+// Whether all of the owner's acquires are attempts of one request.
+bool IsIdempotentOwner(absl::string_view owner);
+
+}  // namespace holdfast::server
