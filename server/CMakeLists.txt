@@ -21,6 +21,7 @@ holdfast_library(holdfast_server RECURSE EXCLUDE main.cc ${left_out}
        holdfast_proto holdfast_base holdfast_version gRPC::grpc++ spdlog::spdlog CLI11::CLI11
        yaml-cpp::yaml-cpp nlohmann_json::nlohmann_json PkgConfig::libuv admin_libraries http_libraries)
 holdfast_private_messages(holdfast_server fleet/records.proto)
+holdfast_private_messages(holdfast_server grpc/status_details.proto)
 file(GLOB web_files CONFIGURE_DEPENDS admin/web/*.html admin/web/*.css admin/web/*.js admin/web/*.svg)
 embed_files(holdfast_server HEADER server/admin/embedded_web.h NAMESPACE holdfast::server::web FILES ${web_files})
 embed_files(holdfast_server HEADER server/http/embedded_openapi.h NAMESPACE holdfast::server::spec

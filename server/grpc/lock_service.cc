@@ -7,6 +7,7 @@
 #include "server/codec/decode.h"
 #include "server/grpc/encode_result.h"
 #include "server/grpc/guarded_service.h"
+#include "server/grpc/hold_rpcs.h"
 #include "server/grpc/paged_call.h"
 #include "server/grpc/session_stream.h"
 #include "server/grpc/unary_call.h"
@@ -27,7 +28,10 @@ using Unary2 = v1::LockService::WithRawMethod_Inspect<
 template <class Base>
 using Streams = v1::LockService::WithRawMethod_Session<
     v1::LockService::WithRawMethod_List<v1::LockService::WithRawMethod_Watch<Base>>>;
-using Methods = Unary1<Unary2<Streams<v1::LockService::Service>>>;
+template <class Base>
+using HoldMethods =
+    v1::LockService::WithRawMethod_Hold<v1::LockService::WithRawMethod_ReleaseHold<Base>>;
+using Methods = Unary1<Unary2<Streams<HoldMethods<v1::LockService::Service>>>>;
 
 KeyName NameOf(const std::string& ns, const std::string& key, const Front& front) {
   return KeyName{NamespaceOr(ns, front.default_namespace), key};
@@ -53,9 +57,13 @@ grpc::ByteBuffer EncodeCheck(const UnaryCall::Result& result, int64_t asked) {
 
 class LockService final : public GuardedService<Methods> {
  public:
-  explicit LockService(const Front& front) : GuardedService(front) {}
+  explicit LockService(const Front& front) : GuardedService(front), holds_(front) {}
 
   void Serve(grpc::ServerCompletionQueue* queue) override {
+    ServeWriter(queue, &Methods::RequestHold, RpcRule::kByCommand,
+                [this](auto call) { holds_.Hold(std::move(call)); });
+    ServeUnary(queue, &Methods::RequestReleaseHold, RpcRule::kByCommand,
+               [this](auto call) { holds_.Release(std::move(call)); });
     ServeCommand<engine::Acquire, v1::AcquireRequest>(
         queue, &Methods::RequestAcquire, ToAcquire,
         EncodeResult<v1::AcquireResponse, engine::Grant, engine::NotAcquired>);
@@ -141,6 +149,8 @@ class LockService final : public GuardedService<Methods> {
           return EncodeCheck(result, asked);
         });
   }
+
+  HoldRpcs holds_;
 };
 
 }  // namespace

@@ -1,8 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/hold/idempotency.h"
 
+#include <algorithm>
+
+#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "server/session/resume_secret.h"
 
 namespace holdfast::server {
@@ -26,6 +30,18 @@ std::string IdempotentOwner(absl::string_view idempotency_key, absl::string_view
 
 std::string IdempotentCommandId(absl::string_view idempotency_key, absl::string_view path) {
   return idempotency_key.empty() ? "" : DeriveFrom(idempotency_key, std::string(path));
+}
+
+bool IsRandomUuid(absl::string_view text) {
+  constexpr size_t kDigits = 32;
+  constexpr size_t kHyphens = 4;
+  constexpr size_t kVersionDigit = 12;
+  constexpr size_t kVariantDigit = 16;
+  if (text.size() != kDigits && text.size() != kDigits + kHyphens) return false;
+  const std::string digits = absl::StrReplaceAll(text, {{"-", ""}});
+  return digits.size() == kDigits && std::ranges::all_of(digits, absl::ascii_isxdigit) &&
+         absl::StrContains("47", digits[kVersionDigit]) &&
+         absl::StrContains("89abAB", digits[kVariantDigit]);
 }
 
 bool IsIdempotentOwner(absl::string_view owner) {

@@ -22,6 +22,10 @@ std::string IdempotentOwner(absl::string_view idempotency_key, absl::string_view
                             absl::string_view principal, const KeyName& name);
 std::string IdempotentCommandId(absl::string_view idempotency_key, absl::string_view path);
 
+// Whether the text is a UUID of version 4 or 7, with or without hyphens. Those have random bits, so
+// unlike other ids they are evidently not made from a client's data.
+bool IsRandomUuid(absl::string_view text);
+
 // Whether all of the owner's acquires are attempts of one request.
 bool IsIdempotentOwner(absl::string_view owner);
 

@@ -8,6 +8,7 @@
 
 #include <functional>
 #include <memory>
+#include <string>
 
 #include "absl/status/status.h"
 #include "server/hold/handle.h"
@@ -16,6 +17,11 @@
 #include "src/engine/api/commands.h"
 
 namespace holdfast::server {
+
+// For people: what EndLost and EndUnrenewed mean.
+std::string DescribeLoss(LossReason reason);
+inline constexpr char kUnrenewedText[] =
+    "the daemon has stopped renewing the lock; its last validity still applies";
 
 class HoldResponder {
  public:

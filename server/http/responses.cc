@@ -14,7 +14,6 @@
 #include "server/codec/convert.h"
 #include "server/hold/release_call.h"
 #include "src/base/status.h"
-#include "src/engine/api/errors.h"
 
 namespace holdfast::server {
 namespace {
@@ -229,22 +228,15 @@ std::string DrainingLine(absl::Duration limit) {
 
 std::string LostLine(LossReason reason) {
   const std::string name(v1::LossReason_Name(static_cast<int>(reason)));
-  // The store keeps no record of a release, so this daemon cannot tell the two apart.
-  const std::string detail(
-      reason == LossReason::kStoreLostIt
-          ? "the hold was released through another daemon, or the store has lost it"
-          : engine::LostStatus(reason).message());
   return EventLine("lost", {{"reason", std::string(absl::StripPrefix(name, "LOSS_REASON_"))},
-                            {"detail", detail}});
+                            {"detail", DescribeLoss(reason)}});
 }
 
 std::string ReleasedLine() { return EventLine("released", json::object()); }
 
 std::string EndedLine(const absl::Status& why) {
   return EventLine(
-      "ended",
-      {{"reason", std::string(ReasonName(ReasonOf(why)))},
-       {"detail", "the daemon has stopped renewing the lock; its last validity still applies"}});
+      "ended", {{"reason", std::string(ReasonName(ReasonOf(why)))}, {"detail", kUnrenewedText}});
 }
 
 }  // namespace holdfast::server

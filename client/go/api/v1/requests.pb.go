@@ -130,7 +130,8 @@ type AcquireRequest struct {
 	// Makes the request safe to retry; see the top of lock.proto. At most 64 bytes, unique for each
 	// command. Empty: the caller does not retry. In a unary call without an `owner` it must have at
 	// least 16 unguessable bytes, such as a UUID, because any client that sends the same command_id
-	// gets the same hold and its owner. This does not apply on a session stream.
+	// gets the same hold and its owner. This does not apply on a session stream. Another daemon
+	// recognizes such a call only if this is a random UUID (version 4 or 7).
 	CommandId string `protobuf:"bytes,16,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"`
 	// How long the request waited on earlier streams of a resumed session. It is queued as if it had
 	// arrived that much earlier. Requires a resumable session. At most 24 h.

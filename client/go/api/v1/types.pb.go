@@ -397,7 +397,11 @@ func (LossReason) EnumDescriptor() ([]byte, []int) {
 
 // The machine-readable reason of an error. A session stream returns it in Error. A unary call
 // returns it in the trailing metadata `holdfast-reason` (the value's name without ERROR_REASON_),
-// together with `holdfast-field` and `holdfast-error-bin` (a serialized Error).
+// together with `holdfast-field` and `holdfast-error-bin` (a serialized Error). The status details
+// have the same: a google.rpc.ErrorInfo with the domain `holdfast`, that name as its reason and
+// `field` in its metadata, and a google.rpc.RetryInfo if `retry_after` is set.
+//
+// A Hold of a locked key fails with the name of a NotAcquiredReason, and has no serialized Error.
 type ErrorReason int32
 
 const (
