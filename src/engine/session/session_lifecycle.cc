@@ -31,7 +31,8 @@ bool IsKnownToClient(const Hold& hold) {
 
 void SessionLifecycle::Handle(OpenSession command) {
   absl::Status valid = Validate(command, ctx_.options);
-  if (valid.ok() && ctx_.draining) {
+  // A stationary session is resumed only to release its hold, which a drain still allows.
+  if (valid.ok() && ctx_.draining && !(command.resume && command.stationary)) {
     valid = Fail(Reason::kDraining, "", "the daemon is shutting down; connect to another daemon");
   }
   if (valid.ok() && ctx_.sessions.all().size() >= limits::kMaxSessions) {
