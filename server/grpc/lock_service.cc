@@ -13,6 +13,7 @@
 #include "server/grpc/unary_call.h"
 #include "server/grpc/watch_call.h"
 #include "server/grpc/who_am_i.h"
+#include "server/hold/idempotency.h"
 #include "src/base/limits.h"
 #include "src/base/status.h"
 
@@ -111,8 +112,12 @@ class LockService final : public GuardedService<Methods> {
                        Message message;
                        const absl::Status status = Decode(bytes, message);
                        if (!status.ok()) return status;
-                       return convert(std::move(message), std::move(head),
-                                      front_.default_namespace);
+                       absl::StatusOr<Command> command =
+                           convert(std::move(message), std::move(head), front_.default_namespace);
+                       if constexpr (std::is_base_of_v<engine::AcquireFields, Command>) {
+                         if (command.ok()) DeriveOwner(*command);
+                       }
+                       return command;
                      },
                      encode);
                });

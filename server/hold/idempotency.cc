@@ -14,9 +14,14 @@ namespace {
 
 constexpr char kIdempotentOwnerPrefix[] = "idempotency-key:";
 
-// A digest that is as hard to guess as the key.
+// A digest that is as hard to guess as the key. Daemons of all releases must derive the same one,
+// so no scope may change.
 std::string DeriveFrom(absl::string_view idempotency_key, const std::string& scope) {
   return ResumeSecret{absl::StrCat(idempotency_key, "\n")}.OwnerOf(scope);
+}
+
+bool NeedsOwner(const engine::AcquireFields& command) {
+  return command.owner.empty() && command.session_id.empty() && IsRandomUuid(command.command_id);
 }
 
 }  // namespace
@@ -42,6 +47,18 @@ bool IsRandomUuid(absl::string_view text) {
   return digits.size() == kDigits && std::ranges::all_of(digits, absl::ascii_isxdigit) &&
          absl::StrContains("47", digits[kVersionDigit]) &&
          absl::StrContains("89abAB", digits[kVariantDigit]);
+}
+
+void DeriveOwner(engine::Acquire& command) {
+  if (!NeedsOwner(command)) return;
+  command.owner = DeriveFrom(command.command_id, absl::StrCat("Acquire\n", command.head.principal,
+                                                              "\n", command.name.ToString()));
+}
+
+void DeriveOwner(engine::AcquireAll& command) {
+  if (!NeedsOwner(command)) return;
+  command.owner = DeriveFrom(
+      command.command_id, absl::StrCat("AcquireAll\n", command.head.principal, "\n", command.ns));
 }
 
 bool IsIdempotentOwner(absl::string_view owner) {
