@@ -191,6 +191,8 @@ absl::Status Handshake::Open(v1::SessionOpen& message, BootTime received, Effect
   host_.DescribeClient(*open);
   detachable_ = open->detachable;
   survives_breaks_ = open->survives_breaks;
+  ends_with_stream_ = !open->survives_breaks && open->reconnect_grace == absl::ZeroDuration() &&
+                      !options_.behind_proxy;
   reports_health_ = open->reports_health;
   direct_ = open->direct != nullptr;
   effects.commands.emplace_back(*std::move(open));
@@ -364,6 +366,12 @@ void Handshake::EncodeOpened(const engine::SessionOpened& opened, v1::SessionOpe
     to.add_warnings(
         "ttl is 0, so this session lives as long as its stream; a frozen or partitioned client "
         "keeps its locks until its connection breaks");
+  }
+  if (ends_with_stream_) {
+    to.add_warnings(
+        "this session has no \"resume\" feature, so its locks are released as soon as the daemon "
+        "sees its stream drop; if the client notices later, as behind a tunnel or proxy, a key has "
+        "two holders until the client's validity ends");
   }
 }
 

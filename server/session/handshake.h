@@ -180,6 +180,7 @@ class Handshake {
   bool resumes_ = false;
   bool detachable_ = false;
   bool survives_breaks_ = false;
+  bool ends_with_stream_ = false;
   bool reports_health_ = false;
   bool direct_ = false;
   SharedText session_id_;
