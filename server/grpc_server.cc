@@ -57,9 +57,11 @@ class Serving final : public GrpcServer {
       : clients_(*front.connections), has_tls_(tls != nullptr), sockets_(std::move(sockets)) {
     services_.push_back(MakeLockService(front));
     services_.push_back(MakeAdminService(front));
-    services_.push_back(MakeReflectionService({kLockServiceName, "holdfast.v1.AdminService",
-                                               "grpc.health.v1.Health",
-                                               "grpc.reflection.v1alpha.ServerReflection"}));
+    const std::vector<std::string> names = {
+        kLockServiceName, "holdfast.v1.AdminService", "grpc.health.v1.Health",
+        "grpc.reflection.v1.ServerReflection", "grpc.reflection.v1alpha.ServerReflection"};
+    services_.push_back(MakeReflectionService(names));
+    services_.push_back(MakeAlphaReflectionService(names));
     auto health = std::make_unique<HealthService>();
     health_ = health.get();
     services_.push_back(std::move(health));

@@ -7,6 +7,7 @@
 #include <set>
 #include <utility>
 
+#include "grpc/reflection/v1/reflection.grpc.pb.h"
 #include "grpc/reflection/v1alpha/reflection.grpc.pb.h"
 #include "server/codec/decode.h"
 
@@ -95,16 +96,18 @@ class ReflectionCall final : public CallOver<SessionTransport> {
   grpc::ByteBuffer incoming_;
 };
 
+template <typename Version>
 class ReflectionService final
-    : public ServiceOf<v1alpha::ServerReflection::WithRawMethod_ServerReflectionInfo<
-          v1alpha::ServerReflection::Service>> {
+    : public ServiceOf<typename Version::template WithRawMethod_ServerReflectionInfo<
+          typename Version::Service>> {
  public:
   explicit ReflectionService(std::vector<std::string> services) : services_(std::move(services)) {}
 
   void Serve(grpc::ServerCompletionQueue* queue) override {
     Method<SessionTransport>::Serve(
         [this, queue](SessionTransport& next, void* tag) {
-          methods_.RequestServerReflectionInfo(&next.context, &next.stream, queue, queue, tag);
+          this->methods_.RequestServerReflectionInfo(&next.context, &next.stream, queue, queue,
+                                                     tag);
         },
         [this](auto call) { ReflectionCall::Start(std::move(call), services_); });
   }
@@ -116,7 +119,12 @@ class ReflectionService final
 }  // namespace
 
 std::unique_ptr<Service> MakeReflectionService(std::vector<std::string> services) {
-  return std::make_unique<ReflectionService>(std::move(services));
+  return std::make_unique<ReflectionService<grpc::reflection::v1::ServerReflection>>(
+      std::move(services));
+}
+
+std::unique_ptr<Service> MakeAlphaReflectionService(std::vector<std::string> services) {
+  return std::make_unique<ReflectionService<v1alpha::ServerReflection>>(std::move(services));
 }
 
 }  // namespace holdfast::server

@@ -12,7 +12,8 @@
 
 namespace holdfast::server {
 
-// `services`: the names that it lists.
+// Versions v1 and v1alpha. `services`: the names that it lists.
 std::unique_ptr<Service> MakeReflectionService(std::vector<std::string> services);
+std::unique_ptr<Service> MakeAlphaReflectionService(std::vector<std::string> services);
 
 }  // namespace holdfast::server

@@ -26,7 +26,7 @@ class Idle final : public OtherWork {
 
 class ReflectionServiceTest : public ::testing::Test {
  protected:
-  ReflectionServiceTest() : service_(MakeReflectionService({"holdfast.v1.LockService"})) {
+  ReflectionServiceTest() : service_(MakeAlphaReflectionService({"holdfast.v1.LockService"})) {
     grpc::ServerBuilder builder;
     builder.RegisterService(service_->methods());
     completions_ = std::make_unique<CompletionThread>(builder.AddCompletionQueue());
