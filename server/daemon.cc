@@ -154,6 +154,7 @@ class Daemon {
   void SignOff();
   void StartWatchdog();
   void OnServing(bool serving);
+  void OnRoutable(bool routable);
   void StartDrain(absl::Duration limit);
   void WatchPolicy();
   PolicyFile::Apply PolicySetter();
@@ -185,6 +186,7 @@ class Daemon {
   // The loop's thread reports before and while the server is there.
   std::mutex mutex_;
   bool serving_ = false;                  // guarded by mutex_
+  bool routable_ = false;                 // guarded by mutex_
   GrpcServer* health_ = nullptr;          // guarded by mutex_
   std::unique_ptr<GrpcServer> server_;    // the main thread's
   std::unique_ptr<AdminEndpoint> admin_;  // null without --admin
@@ -209,7 +211,8 @@ Daemon::Daemon(const Options& options, std::function<absl::StatusOr<Options>()> 
           EngineLoop::Hooks{[this](bool serving) { OnServing(serving); },
                             [this](const engine::DrainDone& done) { drained_.set_value(done); },
                             std::bind_front(&Daemon::MakeFleet, this),
-                            std::bind_front(&StoreIdentity::NoteServer, &store_identity_)}),
+                            std::bind_front(&StoreIdentity::NoteServer, &store_identity_),
+                            std::bind_front(&Daemon::OnRoutable, this)}),
       front_{{id_, options.default_namespace, options.max_lease, MaxHoldOf(options),
               options.behind_proxy},
              &loop_,
@@ -308,6 +311,7 @@ absl::Status Daemon::Start() {
   const std::lock_guard<std::mutex> lock(mutex_);
   health_ = server_.get();
   health_->SetServing(serving_);
+  health_->SetRoutable(routable_);
   // A store in its grace period can be checked too. One that is down is checked once it serves.
   loop_.Snapshot([this](const LoopSnapshot& now) {
     if (now.status.store_up) doctor_->LogUnsafeSettings();
@@ -366,6 +370,12 @@ void Daemon::OnServing(bool serving) {
   serving_ = serving;
   if (health_ != nullptr) health_->SetServing(serving);
   if (health_ != nullptr && serving) doctor_->LogUnsafeSettings();
+}
+
+void Daemon::OnRoutable(bool routable) {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  routable_ = routable;
+  if (health_ != nullptr) health_->SetRoutable(routable);
 }
 
 // Told by a thread that may wait for systemd, about one that may not.

@@ -25,6 +25,8 @@
 namespace holdfast::server {
 namespace {
 
+// A name for health checks, not a service.
+constexpr char kLoadBalancerName[] = "load-balancer";
 constexpr absl::Duration kLongestCompletionLag = absl::Seconds(5);
 // 4,096 commands with notes of 1 KiB.
 constexpr int kMaxReceiveBytes = 8 << 20;
@@ -72,6 +74,7 @@ class Serving final : public GrpcServer {
 
   const std::vector<std::string>& addresses() const override { return addresses_; }
   void SetServing(bool serving) override { health_->SetServing(kLockServiceName, serving); }
+  void SetRoutable(bool routable) override { health_->SetServing(kLoadBalancerName, routable); }
   void SetDraining() override { health_->SetDraining(); }
   void Shutdown(absl::Duration limit) override {
     acceptor_.reset();
@@ -115,6 +118,7 @@ absl::Status Serving::Start(const TlsFiles* tls, const Front& front, GrpcThread*
   server_ = builder.BuildAndStart();
   if (server_ == nullptr) return absl::UnavailableError("cannot start the gRPC server");
   SetServing(false);
+  SetRoutable(false);
   for (const auto& service : services_) service->Serve(thread->queue());
   StartAccepting();
   return absl::OkStatus();

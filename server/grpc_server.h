@@ -20,7 +20,7 @@ namespace holdfast::server {
 class GrpcServer {
  public:
   // `tls` is for TCP; null: all is plain. It, the front and the running `thread` outlive the
-  // server. Health says NOT_SERVING for the lock service until SetServing(true).
+  // server. Health says NOT_SERVING for each name until it is set.
   static absl::StatusOr<std::unique_ptr<GrpcServer>> Start(std::vector<ListenSocket> sockets,
                                                            const TlsFiles* tls, const Front& front,
                                                            GrpcThread* thread);
@@ -31,6 +31,8 @@ class GrpcServer {
 
   // The health of holdfast.v1.LockService.
   virtual void SetServing(bool serving) = 0;
+  // The health of the name `load-balancer`.
+  virtual void SetRoutable(bool routable) = 0;
   // No health at all any more, for good: the daemon drains.
   virtual void SetDraining() = 0;
 

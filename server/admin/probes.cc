@@ -31,6 +31,7 @@ HealthCheck StartupCheck(const LoopSnapshot& loop) { return {"startup", StartupF
 
 HealthCheck StoreCheck(const LoopSnapshot& loop) {
   if (!loop.status.store_up) return {"store", WithStoreError("the store is unreachable", loop)};
+  if (loop.store_silent) return {"store", "the store does not respond"};
   if (loop.store_refusing) return {"store", "the store refuses writes; the log has its error"};
   if (!loop.in_grace()) return {"store", ""};
   return {"store", absl::StrCat("the store is in its grace period for another ",

@@ -22,6 +22,11 @@ void JudgeStoreState(const LoopSnapshot& snapshot, const Check& check) {
                       "Nothing is granted, and held locks are lost when their leases end.",
                       "Repair the store or correct --store. The daemon reconnects by itself.");
   }
+  if (snapshot.store_silent) {
+    return check.Fail("it does not respond",
+                      "Nothing is granted, and held locks are lost when their leases end.",
+                      "Check the store's load, and the network between it and this daemon.");
+  }
   if (snapshot.store_refusing) {
     return check.Fail(StrCat("it refuses writes: ", snapshot.store_refusal), "Nothing is granted.",
                       "See the store's findings below, and the daemon's log.");

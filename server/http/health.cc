@@ -5,28 +5,18 @@
 
 #include "server/http/responses.h"
 #include "server/loop/loop_snapshot.h"
-#include "src/base/status.h"
+#include "server/loop/routable.h"
 
 namespace holdfast::server {
-namespace {
-
-// A grace period is no failure: it affects all daemons at once, and holders must reach one to
-// renew. The caller is not authenticated, so the store's own error is left out.
-absl::Status HealthOf(const LoopSnapshot& loop) {
-  if (loop.status.draining) return Fail(Reason::kDraining, "", "the daemon is shutting down");
-  if (!loop.status.store_up) return Fail(Reason::kStoreUnreachable, "", "the store is unreachable");
-  if (loop.store_refusing) return Fail(Reason::kStoreRefused, "", "the store refuses writes");
-  return absl::OkStatus();
-}
-
-}  // namespace
 
 void HttpHealth::Check(HttpClient& client) {
   waiting_.insert(&client);
   client.Defer(/*cancellable=*/false, [this, &client] { waiting_.erase(&client); });
   if (std::exchange(asking_, true)) return;
   engine_.Snapshot([this](const LoopSnapshot& snapshot) {
-    loop_.Post([this, health = HealthOf(snapshot)] { Answer(health); });
+    const absl::Status health =
+        CheckRoutable(snapshot.status, snapshot.store_silent, snapshot.store_refusing);
+    loop_.Post([this, health] { Answer(health); });
   });
 }
 

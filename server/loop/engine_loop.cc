@@ -86,6 +86,7 @@ void EngineLoop::Impl::OnStoreReply(StoreReply reply) {
   if (probe_.has_value() && probe_->Observe(reply)) return;
   --unanswered_;
   const BootTime now = ToldAt();
+  if (silence_.has_value()) silence_->NoteResponse(now);
   if (!asked_at_.is_infinite()) {
     store_is_distant_ = now - std::exchange(asked_at_, BootTime::Infinite()) > kNearbyStore;
   }
@@ -113,6 +114,7 @@ void EngineLoop::Impl::Run(std::promise<absl::Status>* started) {
   fleet_.reset();
   handovers_.reset();
   probe_.reset();
+  silence_.reset();
   loss_log_.reset();
   sinks_.clear();
   portions_.clear();
@@ -128,8 +130,9 @@ absl::Status EngineLoop::Impl::StartStore(uv_loop_t* loop) {
   if (!store.ok()) return store.status();
   store_ = *std::move(store);
   probe_.emplace(loop, store_.get(), ids_.NewId(), requires_first_grant);
+  silence_.emplace(loop, &clock_, store_->directory());
   if (hooks_.make_fleet != nullptr && store_->directory() != nullptr) {
-    fleet_ = hooks_.make_fleet(loop, *store_->directory(), engine_);
+    fleet_ = hooks_.make_fleet(loop, *silence_, engine_);
     handovers_ = std::make_unique<HandoverLog>(
         loop, store_->directory(), &engine_.telemetry().history.routine, fleet_->daemon_id());
   }
@@ -143,6 +146,7 @@ LoopSnapshot EngineLoop::Impl::TakeSnapshot() const {
   return {.at = now,
           .status = engine_.status(),
           .stats = telemetry.Snapshot(now),
+          .store_silent = silence_.has_value() && silence_->IsSilent(now),
           .store_refusing = probe_.has_value() && probe_->refusing(),
           .store_refusal = probe_.has_value() ? probe_->refusal() : "",
           .awaits_first_grant = probe_.has_value() && probe_->awaits_first_grant(),

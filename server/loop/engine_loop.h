@@ -82,6 +82,8 @@ class EngineLoop {
         make_fleet = nullptr;
     // With StoreEvent::server_id, each time that the store becomes reachable.
     std::function<void(absl::string_view)> on_store_up = nullptr;
+    // Whether a load balancer should use this daemon (routable.h), at first and when it changes.
+    std::function<void(bool routable)> on_routable = nullptr;
   };
 
   // `ids` and `clock` outlive the loop.

@@ -24,6 +24,7 @@
 #include "server/loop/loss_log.h"
 #include "server/loop/revocation_audit.h"
 #include "server/loop/shared_loop.h"
+#include "server/loop/store_silence.h"
 #include "server/loop/wait_policy.h"
 #include "server/loop/write_probe.h"
 #include "src/base/limits.h"
@@ -125,6 +126,7 @@ class EngineLoop::Impl final : public StoreListener {
   engine::Engine engine_;
   std::unique_ptr<Store> store_;
   std::optional<WriteProbe> probe_;
+  std::optional<StoreSilence> silence_;
   std::optional<LossLog> loss_log_;
   RevocationAudit revocations_{&engine_.telemetry().history.revocations};
   std::unique_ptr<Fleet> fleet_;            // may be null
@@ -145,6 +147,7 @@ class EngineLoop::Impl final : public StoreListener {
   std::optional<engine::DrainDone> drained_;
   BootTime armed_for_ = BootTime::Infinite();
   std::optional<bool> serving_;
+  std::optional<bool> routable_;
   bool heard_of_store_ = false;
 };
 

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/loop/engine_loop_impl.h"
+#include "server/loop/routable.h"
 #include "server/process/log.h"
 #include "src/base/durations.h"
 #include "src/base/status.h"
@@ -149,7 +150,10 @@ void EngineLoop::Impl::EndTurn() {
     std::move(out_.events.begin(), out_.events.end(), std::back_inserter(events_));
     if (out_.requests.empty() && flushed) break;
     for (StoreRequest& request : out_.requests) {
-      if (HasAnswer(request) && unanswered_++ == 0) asked_at_ = now;
+      if (HasAnswer(request)) {
+        if (unanswered_++ == 0) asked_at_ = now;
+        silence_->NoteRequest(now);
+      }
       store_->Submit(std::move(request));
     }
     const bool asked = unanswered_ > 0;
@@ -236,8 +240,10 @@ void EngineLoop::Impl::EndAllStreams() {
 
 void EngineLoop::Impl::NoticeServing(BootTime now) {
   const engine::EngineStatus status = engine_.status();
-  const bool serving = status.store_up && status.grace_until <= now && !status.draining &&
-                       !probe_->refusing() && !probe_->awaits_first_grant();
+  const bool routable = CheckRoutable(status, silence_->IsSilent(now), probe_->refusing()).ok();
+  if (std::exchange(routable_, routable) != routable && hooks_.on_routable)
+    hooks_.on_routable(routable);
+  const bool serving = routable && status.grace_until <= now && !probe_->awaits_first_grant();
   if (serving_ == serving) return;
   serving_ = serving;
   if (hooks_.on_serving) hooks_.on_serving(serving);

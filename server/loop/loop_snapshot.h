@@ -20,6 +20,7 @@ struct LoopSnapshot {
   BootTime at;
   engine::EngineStatus status;
   engine::Stats stats;
+  bool store_silent = false;        // it counts as reachable, but has stopped responding
   bool store_refusing = false;      // it is reachable and refuses all grants
   std::string store_refusal;        // in its words
   bool awaits_first_grant = false;  // see EngineLoop::RequireFirstGrant
