@@ -49,6 +49,7 @@ def write_daemon(build: Build, tree: Path, root: Path, out: Path) -> Path:
     """`root` is a new folder with the package's name. Returns the package."""
     add_program(build, tree, "holdfastd", "holdfast", root)
     shutil.copytree(tree / "share/man/man8", root / "usr/share/man/man8")
+    shutil.copytree(tree / "share/holdfast", root / "usr/share/holdfast")
     copy(sorted(ROOT.glob("deploy/systemd/holdfastd.*")), root / "usr/lib/systemd/system")
     copy([FILES / "holdfastd.yaml"], root / "etc/holdfast")
     copy([FILES / name for name in ("conffiles", "postinst", "prerm", "postrm")], root / "DEBIAN")

@@ -38,6 +38,7 @@ def write_tree(build: Build, tree: Path) -> None:
     subprocess.check_call([sys.executable, "-B", ROOT / "scripts/generate_man_pages.py", share],
                           env={**os.environ, "HOLDFAST_BIN": str(tree / "bin")})
     (share / "zsh/vendor-completions").rename(share / "zsh/site-functions")  # the former is Debian's
+    shutil.copytree(ROOT / "proto/holdfast", share / "holdfast/proto/holdfast", copy_function=shutil.copyfile)
 
 
 def write_tar(tree: Path, top_folder: str, archive: Path) -> Path:

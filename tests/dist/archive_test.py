@@ -93,6 +93,7 @@ def test_the_version_names_the_commit(root, program):
 def test_it_has_manuals_completions_and_licences(root):
     for name in ("man/man1/holdfast-run.1.gz", "man/man8/holdfastd.8.gz", "bash-completion/completions/holdfast",
                  "zsh/site-functions/_holdfast", "fish/vendor_completions.d/holdfast.fish", "doc/holdfast/LICENSE",
+                 "holdfast/proto/holdfast/v1/lock.proto",
                  "doc/holdfast/third-party/libzookeeper-st2/copyright", "doc/holdfast/third-party/common-licenses/LGPL-2.1"):
         assert (root.installed / "share" / name).stat().st_size > 0
     assert list(root.installed.glob("share/doc/holdfast/third-party/libmicrohttpd*/*"))
