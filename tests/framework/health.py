@@ -25,9 +25,9 @@ def check(address, service=""):
     return _STATES[answer[1] if answer else 0]  # field 1: the state
 
 
-def reflected(address):
+def reflected(address, version="v1alpha"):
     """What the reflection service answers to the question which services there are."""
     with channel_to(address) as channel:
-        method = "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo"
+        method = f"/grpc.reflection.{version}.ServerReflection/ServerReflectionInfo"
         call = channel.stream_stream(method, _same, _same)(iter([b"\x3a\x00"]), timeout=5)  # list_services: ""
         return b"".join(call)

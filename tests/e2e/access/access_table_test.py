@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Every identity against every operation, over TLS and a Unix socket. A new RPC or command needs a row."""
 
+import base64
 import contextlib
 import os
 import tempfile
@@ -26,8 +27,17 @@ from framework.waiting import TIMEOUT
 NOBODYS = {"owner": "an-owner-that-holds-nothing", "hold_id": "none"}
 ANYONE = None
 
+
+def handle_of(key):
+    """Of a lock that nobody holds."""
+    fields = ("default", key, *NOBODYS.values())
+    return ".".join(["hf1", "1", *(base64.urlsafe_b64encode(field.encode()).decode().rstrip("=") for field in fields)])
+
+
 # The right that each needs, and a call of it for a key. An admitted call may still fail for another reason.
 RPCS = {
+    "Hold": ("acquire", lambda c, key: next(c.stub.Hold(lock_pb2.HoldRequest(key=key, lease=duration(0.1)), timeout=TIMEOUT))),
+    "ReleaseHold": ("acquire", lambda c, key: c.call("ReleaseHold", lock_pb2.ReleaseHoldRequest(handle=handle_of(key)))),
     "Acquire": ("acquire", lambda c, key: c.try_acquire(key, lease=0.1)),
     "AcquireAll": ("acquire", lambda c, key: c.try_acquire_all(["team/first", key], lease=0.1)),
     "Renew": ("acquire", lambda c, key: c.call("Renew", requests_pb2.RenewRequest(key=key, **NOBODYS))),
