@@ -78,7 +78,7 @@ docs: build ## regenerate the configuration and CLI references
 	@scripts/generate_reference.py
 
 ##@ Longer tests
-.PHONY: test-production test-hosts test-upgrade test-versions test-sanitizers test-threads test-openapi test-console test-monitoring test-kubernetes soak
+.PHONY: test-production test-hosts test-upgrade test-versions test-sanitizers test-threads test-openapi test-grpc-examples test-console test-monitoring test-kubernetes soak
 
 test-production: ## default timers, distant stores and cut zones, in real minutes; or only CASES="sentinel"
 	@scripts/install-deps build test
@@ -112,6 +112,10 @@ test-threads: ## the event loop, the engine and the stores with ThreadSanitizer
 
 test-openapi: build ## check the HTTP API against its OpenAPI document with schemathesis
 	@tests/openapi/run
+
+test-grpc-examples: build ## the examples of docs/grpc.md, also those that need Rust or grpcurl
+	@scripts/install-deps test
+	@scripts/test-grpc-examples
 
 test-console: build ## drive the web console in Chromium
 	@scripts/install-deps test console
