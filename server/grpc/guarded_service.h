@@ -4,8 +4,8 @@
 //
 //   ServeUnary(queue, &Methods::RequestDrain, RpcRule::kAdmin, handler);
 //
-// Under a policy, an RPC that states none is denied to everybody. tests/e2e/access/access_table_test.py
-// fails for it, too.
+// Under a policy, an RPC that states none is denied to everybody.
+// tests/e2e/access/access_table_test.py fails for it, too.
 #pragma once
 
 #include <functional>
