@@ -95,6 +95,8 @@
             <directory>shedlock/src</directory>
             <directory>spring-boot-starter/src</directory>
             <directory>test-support/src</directory>
+            <directory>../../tests/bench/postgres</directory>
+            <directory>../../tests/versions/redisson</directory>
             <directory>../../tests/clients/java</directory>
             <directory>../../tests/hosts/spring/src</directory>
           </sourceDirectories>

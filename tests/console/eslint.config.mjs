@@ -5,5 +5,5 @@ import globals from 'globals';
 export default [
   js.configs.recommended,
   {languageOptions: {globals: globals.browser}},
-  {files: ['**/*.mjs'], languageOptions: {globals: globals.node}},
+  {files: ['**/*.mjs', '**/*.cjs'], languageOptions: {globals: globals.node}},
 ];

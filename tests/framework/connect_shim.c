@@ -23,7 +23,8 @@ int connect(int fd, const struct sockaddr* address, socklen_t size) {
   const int mapped = copy.any.sa_family == AF_INET6 && IN6_IS_ADDR_V4MAPPED(&copy.v6.sin6_addr);
   uint32_t* const host = mapped ? &copy.v6.sin6_addr.s6_addr32[3] : &copy.v4.sin_addr.s_addr;
   in_port_t* const port = mapped ? &copy.v6.sin6_port : &copy.v4.sin_port;
-  if (type != SOCK_STREAM || !(mapped || copy.any.sa_family == AF_INET) ||
+  const char* const relay = getenv("STORE_LINK_PORT");
+  if (relay == NULL || type != SOCK_STREAM || !(mapped || copy.any.sa_family == AF_INET) ||
       *host != htonl(INADDR_LOOPBACK)) {
     return (int)syscall(SYS_connect, fd, address, size);
   }
@@ -31,6 +32,6 @@ int connect(int fd, const struct sockaddr* address, socklen_t size) {
   *port = 0;
   (void)bind(fd, &copy.any, size);  // fails when hiredis calls again, to see if it is connected
   *host = htonl(INADDR_LOOPBACK);
-  *port = htons((uint16_t)atoi(getenv("STORE_LINK_PORT")));
+  *port = htons((uint16_t)atoi(relay));
   return (int)syscall(SYS_connect, fd, &copy.any, size);
 }

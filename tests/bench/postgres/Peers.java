@@ -25,9 +25,11 @@ import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.SimpleLock;
 import net.javacrumbs.shedlock.provider.jdbc.JdbcLockProvider;
 
+/** The peers of compare.py: locks that Java programs take in PostgreSQL themselves. */
 public final class Peers {
   private static final int IN_FLIGHT = 64;
-  private static final String TAKE = "INSERT INTO leases VALUES (?, ?, now() + interval '30 s') ON CONFLICT (name) DO UPDATE "
+  private static final String TAKE = "INSERT INTO leases VALUES (?, ?, now() + interval '30 s') "
+      + "ON CONFLICT (name) DO UPDATE "
       + "SET owner = excluded.owner, until = excluded.until WHERE leases.until < now()";
 
   private interface Pair {
