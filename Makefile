@@ -83,7 +83,7 @@ docs: build ## regenerate the configuration and CLI references
 test-production: ## default timers, distant stores and cut zones, in real minutes; or only CASES="sentinel"
 	@scripts/install-deps build test
 	@scripts/build dev holdfastd holdfast holdfast_python_stubs
-	@$(PYTEST) -q --numprocesses=$$(($(JOBS) / 2 + 1)) --dist=loadgroup tests/production -k '$(CASES)'
+	@$(PYTEST) -q --numprocesses=$$(($(JOBS) / 2 + 1)) tests/production -k '$(CASES)'
 
 test-hosts: build ## the client libraries inside real frameworks and behind proxies, or only HOSTS="fastapi celery"
 	@scripts/install-deps test proxies

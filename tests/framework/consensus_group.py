@@ -8,17 +8,19 @@ from typing import Self
 from framework.ports import free_ports
 from framework.process import Program
 from framework.waiting import TIMEOUT, until
+from framework.zones import Zones
 
 
 class ConsensusGroup:
-    """A member is named by its client port. Subclasses provide `scheme`, records(), _start() and _serves()."""
+    """A member is named by its client port. Member number N is in zone N. Subclasses provide `scheme`, records(), _start() and _serves()."""
 
-    def __init__(self, folder: str, members: int, peer_ports: int) -> None:
+    def __init__(self, folder: str, members: int, peer_ports: int, zones: Zones) -> None:
         self._folder = folder
         self.members = free_ports(members)
         self.url = f"{self.scheme}://{','.join(f'127.0.0.1:{port}' for port in self.members)}/holdfast"
         self._peers = {port: free_ports(peer_ports) for port in self.members}
         self._programs: dict[int, Program] = {}
+        self._place(zones)
         self.recreate()
         self.wait_whole()
 
@@ -76,6 +78,9 @@ class ConsensusGroup:
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+    def _place(self, zones: Zones) -> None:
+        self._envs = {port: zones.place(zone, port, *self._peers[port]) for zone, port in enumerate(self.members)}
 
     def _folder_of(self, port: int) -> str:
         return f"{self._folder}/{self.scheme}-{port}"

@@ -9,13 +9,14 @@ import urllib.request
 from framework.consensus_group import ConsensusGroup
 from framework.process import Program
 from framework.waiting import TIMEOUT, until
+from framework.zones import NO_ZONES
 
 
 class EtcdGroup(ConsensusGroup):
     scheme = "etcd"
 
-    def __init__(self, folder, members=1):
-        super().__init__(folder, members, peer_ports=1)
+    def __init__(self, folder, members=1, zones=NO_ZONES):
+        super().__init__(folder, members, peer_ports=1, zones=zones)
 
     def leader(self, among=None):
         for port in among or self.members:
@@ -54,16 +55,23 @@ class EtcdGroup(ConsensusGroup):
             self._ask(self.leader(), "lease/revoke", {"ID": lease["ID"]})
         return len(leases)
 
+    def _place(self, zones):
+        def zone_of_process():
+            return {program.pid: zones.zone_of(port) for port, program in list(self._programs.items())}
+
+        super()._place(zones)
+        self._advertised = {port: f"http://127.0.0.1:{zones.gate(self._peers[port][0], zone_of_process)}" for port in self.members}
+
     def _serves(self, port):
         return self._ask(port, "kv/range", {"key": _text(b"?")})
 
     def _start(self, port, members, state="new"):
         peer = f"http://127.0.0.1:{self._peers[port][0]}"
-        cluster = ",".join(f"m{one}=http://127.0.0.1:{self._peers[one][0]}" for one in members)
+        cluster = ",".join(f"m{one}={self._advertised[one]}" for one in members)
         self._programs[port] = Program(
             ["etcd", "--name", f"m{port}", "--data-dir", self._folder_of(port), "--listen-client-urls",
              f"http://127.0.0.1:{port}", "--advertise-client-urls", f"http://127.0.0.1:{port}", "--listen-peer-urls", peer,
-             "--initial-advertise-peer-urls", peer, "--initial-cluster", cluster, "--initial-cluster-state", state,
+             "--initial-advertise-peer-urls", self._advertised[port], "--initial-cluster", cluster, "--initial-cluster-state", state,
              "--unsafe-no-fsync", "--log-level", "error"])
 
     def _ask(self, port, what, request):

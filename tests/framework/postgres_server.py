@@ -16,6 +16,7 @@ import psycopg2
 from framework.ports import free_ports
 from framework.process import Program
 from framework.waiting import TIMEOUT, until
+from framework.zones import NO_ZONES
 
 # Both programs refuse to run as root.
 _AS_USER = ["setpriv", "--pdeathsig=QUIT", *(["--reuid=nobody", "--regid=nogroup", "--clear-groups"] if os.geteuid() == 0 else [])]
@@ -111,8 +112,9 @@ class PostgresServer(_Endpoint):
 
     templates = None  # see reusing_initdb()
 
-    def __init__(self, *settings, standby_of=None, port=None, name="standby", wal_segment_mb=1):
+    def __init__(self, *settings, standby_of=None, port=None, name="standby", wal_segment_mb=1, zones=NO_ZONES, zone=0):
         super().__init__(port)
+        self._env = zones.place(zone, self.port)
         self.data, self.name, self._exits = self.folder / "data", name, ExitStack()
         if standby_of:
             self.run("pg_basebackup", "--no-sync", "--checkpoint=fast", "--pgdata", self.data, "--dbname", standby_of.url)
@@ -135,7 +137,7 @@ class PostgresServer(_Endpoint):
         self._exits.close()
 
     def start(self):
-        self.program = Program([*_AS_USER, program("postgres"), "-D", self.data, f"--port={self.port}"], dies_with_us=False)
+        self.program = Program([*_AS_USER, program("postgres"), "-D", self.data, f"--port={self.port}"], env=self._env, dies_with_us=False)
         until(lambda: self.program.process.poll() is not None or self.answers(), TIMEOUT, "PostgreSQL answers")
         assert self.program.process.poll() is None, self.program.err.wait_end()
 

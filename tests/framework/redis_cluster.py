@@ -8,16 +8,17 @@ import redis
 from framework.ports import free_ports
 from framework.redis_server import RedisNode
 from framework.waiting import TIMEOUT, until
+from framework.zones import NO_ZONES
 
 SLOTS = 16384
 
 
 class RedisCluster:
-    def __init__(self, folder, *options, primaries=3, node=RedisNode):
-        """`node` is the class of the servers."""
-        self._folder, self._options, self._node = folder, options, node
+    def __init__(self, folder, *options, primaries=3, node=RedisNode, zones=NO_ZONES):
+        """`node` is the class of the servers. Primary number N is in zone N, and its replica in the next one."""
+        self._folder, self._options, self._node, self._zones = folder, options, node, zones
         self.nodes, self.clients, self.ids, self.buses = {}, {}, {}, {}  # by port
-        self.servers = [self.start_node() for _ in range(2 * primaries)]
+        self.servers = [self.start_node((zone + shift) % primaries) for shift in (0, 1) for zone in range(primaries)]
         self._join(primaries)
         until(lambda: all(self._is_whole(port) for port in self.servers), TIMEOUT, "the cluster is whole")
 
@@ -48,11 +49,13 @@ class RedisCluster:
     def agrees(self):
         return len({self._map_by(port) for port in self._alive()}) == 1
 
-    def start_node(self):
+    def start_node(self, zone=0):
         """Returns the port of a node that knows no other yet."""
         (bus,) = free_ports(1)
         node = self._node(self._folder, "--cluster-enabled", "yes", "--cluster-port", bus, "--cluster-node-timeout", 3000,
-                          "--cluster-require-full-coverage", "no", *self._options, decode_responses=True).start()
+                          "--cluster-require-full-coverage", "no", *self._options, decode_responses=True)
+        node.env = self._zones.place(zone, node.port, bus)
+        node.start()
         self.nodes[node.port], self.clients[node.port], self.buses[node.port] = node, node.client, bus
         self.ids[node.port] = self.ask(node.port, "CLUSTER MYID")
         return node.port

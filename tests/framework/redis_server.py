@@ -24,6 +24,7 @@ def answers(client):
 
 class _Redis:
     command = ("redis-server",)
+    env = None
 
     def __init__(self, folder, options, client, config):
         """`options` override the defaults, with which nothing is saved. `config` is the text of a configuration file."""
@@ -37,7 +38,7 @@ class _Redis:
 
     def start(self, *options):
         """`options` apply to this start only."""
-        self.program = Program([*self.command, *self._arguments, *options])
+        self.program = Program([*self.command, *self._arguments, *options], env=self.env)
         until(lambda: answers(self.client), TIMEOUT, f"the Redis in {self.folder} answers")
         return self
 

@@ -20,6 +20,8 @@ class _Connection:
     def __init__(self, client: socket.socket) -> None:
         self.sockets = [client]
         self.is_cut = self.is_dropped = self.loses_answers = False
+        self.is_partitioned: Callable[[], bool] = lambda: False
+        self.round_trip = 0  # the one that its latest request began
         self.passes_answers = threading.Event()
         self.passes_answers.set()
 
@@ -29,6 +31,9 @@ class Relay:
     not read blocks the sender. If the server is unreachable, the client is accepted and closed.
 
     The attributes affect all connections. The methods that inject a fault affect only those that exist already.
+
+    `round_trips` counts those in a row, on any connections: a request that follows an answer begins the next one, and
+    requests that are sent before any of them is answered share one. Without a `delay`, few requests share one.
     """
     CHUNK = 65536
 
@@ -37,6 +42,7 @@ class Relay:
         self.delay = 0.0  # of each answer, in seconds
         self.silent = False  # nothing passes, not even a close; it all arrives afterwards
         self.refusing = False  # new connections are closed at once
+        self.round_trips = 0
         self._target, self._requests, self._answers = target, requests, answers
         self._lock = threading.Lock()
         self._connections: set[_Connection] = set()
@@ -98,6 +104,10 @@ class Relay:
             raise
         return server
 
+    def partition_of(self, _client: socket.socket, _server: socket.socket) -> Callable[[], bool]:
+        """A subclass may return a function that says when this connection is silent."""
+        return lambda: False
+
     def _existing(self) -> list[_Connection]:
         with self._lock:
             return list(self._connections)
@@ -116,6 +126,7 @@ class Relay:
             with suppress(OSError):
                 if not self.refusing:
                     ends.append(self.dial(ends[0]))
+                    connection.is_partitioned = self.partition_of(*ends)
                     answers = _start_thread(self._pump, connection, True)
                     self._pump(connection, False)
                     answers.join()
@@ -130,33 +141,47 @@ class Relay:
         with suppress(OSError):
             if sink.family == socket.AF_INET:
                 sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            for data in self._due_chunks(connection, source, is_answer):
+            for data, round_trip in self._due_chunks(connection, source, is_answer):
                 if not is_answer:
+                    connection.round_trip = self.round_trips + 1
                     sink.sendall(self._requests(data))
                 elif connection.passes_answers.wait() and not connection.loses_answers:
+                    with self._lock:
+                        self.round_trips = max(self.round_trips, round_trip)
                     sink.sendall(self._answers(data))
         _shut(sink)  # the other direction delivers what it has, and ends too
 
-    def _due_chunks(self, connection: _Connection, source: socket.socket, is_answer: bool) -> Iterator[bytes]:
-        """Keeps reading while chunks wait, so that their delays overlap."""
-        waiting: deque[tuple[float, bytes]] = deque()
+    def _due_chunks(self, connection: _Connection, source: socket.socket, is_answer: bool) -> Iterator[tuple[bytes, int]]:
+        """Each with the round trip in which it was read. Keeps reading while chunks wait, so that their delays overlap."""
+        waiting: deque[tuple[float, bytes, int]] = deque()
         readable = select.poll()
         readable.register(source, select.POLLIN)
         while not connection.is_cut:
             if waiting:
-                left = _SILENCE_POLL if self.silent or connection.is_dropped else waiting[0][0] - time.monotonic()
+                is_silent = self.silent or connection.is_dropped or connection.is_partitioned()
+                left = _SILENCE_POLL if is_silent else waiting[0][0] - time.monotonic()
                 if left <= 0:
-                    if not (data := waiting.popleft()[1]):
+                    _, data, round_trip = waiting.popleft()
+                    if not data:
                         return
-                    yield data
-                if left <= 0 or not readable.poll(1000 * left):
+                    yield data, round_trip
+                if left <= 0 or not _is_readable(readable, left):
                     continue
             data = b""
             with suppress(OSError):
                 data = source.recv(self.CHUNK)
-            waiting.append((time.monotonic() + self.delay if data and is_answer else 0, data))
+            waiting.append((time.monotonic() + self.delay if data and is_answer else 0, data, connection.round_trip))
             if not data:
                 readable.unregister(source)
+
+
+def _is_readable(readable: "select.poll", within: float) -> bool:
+    """May return early. poll() counts whole milliseconds, which would double a short delay."""
+    if readable.poll(int(1000 * within)):
+        return True
+    if within < 0.001:
+        time.sleep(within)
+    return False
 
 
 def _family(address: Address) -> socket.AddressFamily:

@@ -9,6 +9,7 @@ from redis.retry import Retry
 
 from framework.redis_server import RedisNode
 from framework.waiting import TIMEOUT, boot_now, until
+from framework.zones import NO_ZONES
 
 NAME = "orders"
 
@@ -19,25 +20,29 @@ def sentinel_config(primary, quorum, down_after_ms=30_000, failover_timeout_ms=1
 
 
 class SentinelGroup:
-    def __init__(self, folder, replicas=1, sentinels=3, down_after_ms=500, failover_timeout_ms=3000, options=(), node=RedisNode):
-        """`options` are for the servers. `node` is the class of the servers and the sentinels."""
+    def __init__(self, folder, replicas=1, sentinels=3, down_after_ms=500, failover_timeout_ms=3000, options=(), node=RedisNode,
+                 zones=NO_ZONES):
+        """`options` are for the servers. `node` is the class of the servers and the sentinels. Server and sentinel number N
+        are in zone N."""
         self.nodes, self.clients = {}, {}  # by port
         self._stopped = set()
         self._parted = set()
 
-        def add(*arguments, config=""):
+        def add(zone, *arguments, config=""):
             # Sentinel closes connections when it makes a server another's replica.
             one = node(folder, *arguments, config=config, retry=Retry(NoBackoff(), 1), retry_on_error=[redis.exceptions.ConnectionError])
+            one.env = zones.place(zone, one.port)
             self.nodes[one.port], self.clients[one.port] = one, one.client
             return one
 
-        self.servers = [add(*options).port for _ in range(1 + replicas)]
+        self.servers = [add(zone, *options).port for zone in range(1 + replicas)]
         first = self.servers[0]
         for port in self.servers:
             self._start_server(port, None if port == first else first)
         self._wait_in_sync()
         config = sentinel_config(first, sentinels // 2 + 1, down_after_ms, failover_timeout_ms)
-        self.sentinels = [add("--sentinel", config=config).start().port for _ in range(sentinels)]
+        config += "sentinel announce-ip 127.0.0.1\n"  # a link changes its source address
+        self.sentinels = [add(zone, "--sentinel", config=config).start().port for zone in range(sentinels)]
         until(lambda: all(self._knows_others(port) for port in self.sentinels), TIMEOUT, "the sentinels know one another")
 
     @property

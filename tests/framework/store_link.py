@@ -9,9 +9,10 @@ from framework.relay import Relay
 class StoreLink(Relay):
     """Start the daemon with `env`."""
 
-    def __init__(self, folder, unix_target=None):
-        """With `unix_target`, every connection leads to that socket."""
+    def __init__(self, folder, unix_target=None, delay=0.0):
+        """With `unix_target`, every connection leads to that socket. `delay` is the store's distance: a round trip, in seconds."""
         super().__init__(("127.0.0.1", 0), unix_target)
+        self.delay = delay
         self.env = {**preload(folder, "connect_shim"), "STORE_LINK_PORT": str(self.port)}
 
     def dial(self, client):

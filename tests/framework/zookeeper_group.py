@@ -12,18 +12,21 @@ from kazoo.exceptions import NoNodeError
 from framework.consensus_group import ConsensusGroup
 from framework.process import Program
 from framework.waiting import until
+from framework.zones import NO_ZONES
 
 _JARS = "/usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar"
 _SETTINGS = ("tickTime=200", "initLimit=50", "syncLimit=10", "maxClientCnxns=0", "4lw.commands.whitelist=*", "minSessionTimeout=400",
              "maxSessionTimeout=40000")
+# The timers of the sample configuration that ZooKeeper ships.
+SAMPLE_SETTINGS = ("tickTime=2000", "initLimit=10", "syncLimit=5", "4lw.commands.whitelist=*")
 
 
 class ZooKeeperGroup(ConsensusGroup):
     scheme = "zookeeper"
 
-    def __init__(self, folder, members=1, settings=_SETTINGS):
+    def __init__(self, folder, members=1, settings=_SETTINGS, zones=NO_ZONES):
         self._settings = settings
-        super().__init__(folder, members, peer_ports=2)
+        super().__init__(folder, members, peer_ports=2, zones=zones)
 
     def leader(self, among=None):
         return next((port for port in among or self.members if self._mode(port) in ("leader", "standalone")), None)
@@ -106,7 +109,8 @@ class ZooKeeperGroup(ConsensusGroup):
             file.write("\n".join(config))
         self._programs[port] = Program(
             ["java", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error",
-             "-cp", f"{folder}:{_JARS}", "org.apache.zookeeper.server.quorum.QuorumPeerMain", f"{folder}/zoo.cfg"])
+             "-cp", f"{folder}:{_JARS}", "org.apache.zookeeper.server.quorum.QuorumPeerMain", f"{folder}/zoo.cfg"],
+            env=self._envs[port])
 
     def _serves(self, port):
         return self._mode(port) is not None

@@ -13,7 +13,7 @@ from framework.daemon import Daemon
 from framework.raw_session import RawSession
 from framework.requests import Refused, outcome
 from framework.store_link import StoreLink
-from framework.stores import KEY, STORES
+from framework.stores import KEY, STORES, Setup
 from framework.unary_client import UnaryClient
 from framework.waiting import TIMEOUT, boot_now, until
 from framework.watcher import Watcher, short
@@ -28,7 +28,7 @@ class Fleet:
     def start_store(self, needs=None, redundant=False):
         if needs in self._kind.EXCEPTIONS:
             pytest.skip(self._kind.EXCEPTIONS[needs])
-        self.store = self._kind(self._stack, self._folder, redundant)
+        self.store = self._kind(self._stack, self._folder, Setup(redundant))
         return self.store
 
     def daemon(self, *options, **arguments):
