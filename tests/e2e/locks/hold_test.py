@@ -208,6 +208,17 @@ def test_a_restart_keeps_the_last_validity_and_allows_the_release(stack: ExitSta
     assert_granted_only_after(api, hold)
 
 
+def test_a_repeated_hold_keeps_its_lock_past_the_death_of_its_daemon(stack: ExitStack, holds: Encoding, redis_server: RedisServer) -> None:
+    dying, other = (holds.start(stack, redis_server.url) for _ in range(2))
+    retry = {"Idempotency-Key": uuid.uuid4()}
+    first = dying.post("hold", retry, key="k", lease="3s")
+    dying.daemon.kill()
+    second = other.post("hold", retry, key="k", lease="3s")
+    assert second.body["fencing_token"] == first.body["fencing_token"]
+    assert other.post("hold", key="k", wait="4s").outcome == (409, "WAIT_EXPIRED")
+    assert other.release(second) == OK and other.lock("k")["free"]
+
+
 def test_validities_never_overlap_under_random_drops_and_crashes(stack: ExitStack, redis_server: RedisServer, folder: str) -> None:
     apis = [Api.start(stack, redis_server.url, f"--http=unix://{folder}/{name}", "--drain-limit=100ms") for name in "ab"]
     encodings = [*apis, *(GrpcHolds(stack, api.daemon) for api in apis)]

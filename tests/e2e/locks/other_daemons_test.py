@@ -152,6 +152,7 @@ def test_a_daemon_whose_clients_only_wait_and_watch_is_healthy(daemons: tuple[Ap
         next(watch)
         home.begin("acquire", key="k", wait="60s")
         stays(lambda: not any(event.HasField("health") for event in session.arrived), 7, "the session gets no health event")
+        assert home.daemon.health() == "SERVING"
         requests = queue.SimpleQueue()
         requests.put(session_pb2.SessionRequest(probe={"key": "k"}))
         events = (event for response in stub.Session(iter(requests.get, None), timeout=TIMEOUT) for event in response.events)
