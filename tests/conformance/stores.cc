@@ -139,7 +139,8 @@ class MovingEnvironment final : public ClusterEnvironment {
 
   // A store that knows a migration's target, and next finds the slot elsewhere, must assume that
   // the migration was cancelled and start a grace period. Here a slot can move twice between two
-  // requests, so the stores may not read targets. tests/e2e/stores/cluster_moves_test.py covers that rule.
+  // requests, so the stores may not read targets. tests/e2e/stores/cluster_moves_test.py covers
+  // that rule.
   static std::string UrlWithoutMigrationTargets() {
     for (size_t i = 0; i < Cluster()->primaries(); ++i) {
       RawRedis server(Cluster()->primary(i).socket_path());

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The findings whose faults are slow to plant in real servers. tests/e2e/operations/doctor_redis_test.py has
-// the others.
+// The findings whose faults are slow to plant in real servers.
+// tests/e2e/operations/doctor_redis_test.py has the others.
 #include <gtest/gtest.h>
 
 #include "src/store/redis/diagnosis/judge_server.h"
