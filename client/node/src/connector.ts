@@ -145,6 +145,8 @@ export class Connector {
     const rpc = new grpc.Client(target, tracked, {
       'grpc.enable_http_proxy': 0,
       'grpc.enable_retries': 0,
+      // A message that fits into this buffer is reported as sent while it still waits there.
+      'grpc.per_rpc_retry_buffer_size': 0,
       'grpc.enable_channelz': 0,
       'grpc.service_config_disable_resolution': 1,
       'grpc.max_receive_message_length': 64 << 20,

@@ -15,6 +15,7 @@ export interface LinkListener {
   /** The content of a probe. */
   probe(): object;
   onMessage(message: SessionResponse): void;
+  onDrained(): void;
   onGoAway(stream: Stream): void;
   onEnd(error: HoldfastError, ending: Ending): void;
   /** Returns whether the session leaves its stream for this one. */
@@ -34,6 +35,9 @@ export class Link {
     const listener: StreamListener = {
       onConnected: (stream) => this.#greet(stream),
       onMessage: (stream, message) => (stream === this.selector.current ? session.onMessage(message) : this.#onProbeResponse(stream, message)),
+      onDrained: (stream) => {
+        if (stream === this.selector.current) session.onDrained();
+      },
       onGoAway: (stream) => {
         if (stream === this.selector.current) session.onGoAway(stream);
       },

@@ -10,7 +10,9 @@ export interface ReadableCall extends EventEmitter, AsyncIterable<unknown> {
 }
 
 export interface DuplexCall extends ReadableCall {
-  write(message: object): void;
+  /** The number of messages that have yet to leave, if the call queues any. `onSent` then runs for each. */
+  readonly writableLength?: number;
+  write(message: object, onSent?: () => void): void;
   end(): void;
 }
 

@@ -21,6 +21,8 @@ import * as wire from './wire';
 
 /** Small enough that the daemon works on one batch while the client prepares the next. */
 const BATCH_SIZE = 32;
+/** For the commands that queued during a write. This many of the largest still fit into a message. */
+const BACKLOG_BATCH_SIZE = 512;
 /** An open stream keeps the process alive, so a session closes after this long without use. */
 const IDLE_MS = 250;
 /** Until the first `opened`. A blocked event loop uses up at most this much of the connect timeout. */
@@ -97,6 +99,7 @@ export class Session implements LockSession {
       open: (address) => this.#open(address),
       probe: () => probeRequest(this.opened, this.holds, this.calls),
       onMessage: (message) => this.#receive(message),
+      onDrained: () => this.#flush(BACKLOG_BATCH_SIZE),
       onGoAway: (stream) => this.#onGoAway(stream),
       onEnd: (error, ending) => this.#onStreamEnd(error, ending),
       onSuccessor: (stream) => this.#onSuccessor(stream),
@@ -477,11 +480,17 @@ export class Session implements LockSession {
     this.#flushScheduled = true;
     nextTick(() => {
       this.#flushScheduled = false;
-      while (this.#state === 'open' && this.calls.hasUnsent) {
-        const commands = this.calls.batch(BATCH_SIZE, now());
-        if (commands.length) this.#stream?.write({commands});
-      }
+      this.#flush(BATCH_SIZE);
     });
+  }
+
+  /** At most one batch is unsent, so that a ping never waits behind a backlog. */
+  #flush(size: number): void {
+    const stream = this.#stream;
+    while (this.#state === 'open' && stream && !stream.writing && this.calls.hasUnsent) {
+      const commands = this.calls.batch(size, now());
+      if (commands.length) stream.write({commands});
+    }
   }
 
   #wakeBy(time: number): void {

@@ -16,6 +16,8 @@ export interface StreamListener {
   /** The first message is written now, so that it is up to date. */
   onConnected(stream: Stream): void;
   onMessage(stream: Stream, message: SessionResponse): void;
+  /** Every message has been sent. */
+  onDrained(stream: Stream): void;
   /** The connection takes no new calls. If it is broken, `onEnd` follows. */
   onGoAway(stream: Stream): void;
   onEnd(stream: Stream, error: HoldfastError, ending: Ending): void;
@@ -52,8 +54,15 @@ export class Stream {
     if (connection.isReady(true)) nextTick(follow, true);
   }
 
+  /** Whether a message has yet to leave. gRPC sends only one or two in each iteration of the event loop. */
+  get writing(): boolean {
+    return Boolean(this.#call?.writableLength);
+  }
+
   write(message: object): void {
-    this.#call?.write(message);
+    this.#call?.write(message, () => {
+      if (!this.writing) this.#listener?.onDrained(this);
+    });
   }
 
   /** Ends the session, which releases its locks. */

@@ -209,6 +209,26 @@ check('any other unknown option gets one warning', async (t) => {
   for (const text of [/tenantId/, /region/, /end/]) assert.match((await warnings.next()).value[0].message, text);
 });
 
+check('acquires that outnumber the iterations of the event loop do not pile up in front of later commands', async (t) => {
+  const client = connect(t);
+  await client.withLock('backlog', () => {});
+  // Iterations are counted instead of time. Each blocks for long enough that the daemon is not what they wait for.
+  let granted = 0;
+  let longestBacklog = 0;
+  const calls = [];
+  for (let iteration = 0; iteration < 60; iteration++) {
+    for (let each = 0; each < 20; each++) {
+      calls.push(client.acquire(`backlog/${calls.length}`).then(() => granted++));
+      await new Promise(process.nextTick); // as between the callbacks of separate requests
+    }
+    block(30);
+    await setImmediate();
+    longestBacklog = Math.max(longestBacklog, calls.length - granted);
+  }
+  assert.ok(longestBacklog < calls.length * 0.75, `${longestBacklog} of ${calls.length} acquires were unanswered at once`);
+  await Promise.all(calls);
+});
+
 check('a blocked event loop does not fail the first connect', async (t) => {
   const options = {connectTimeoutMs: 1000, ttlMs: 2000};
   const leaders = connect(t, options).observe('vacant');
