@@ -23,8 +23,10 @@ import * as wire from './wire';
 const BATCH_SIZE = 32;
 /** For the commands that queued during a write. This many of the largest still fit into a message. */
 const BACKLOG_BATCH_SIZE = 512;
-/** An open stream keeps the process alive, so a session closes after this long without use. */
-const IDLE_MS = 250;
+/** The longest time between two ticks of a session that is in use. After this long without use, it lets the process exit. */
+const TICK_MS = 250;
+/** A session closes after this long without use, so that a client that was dropped without `close` leaves nothing behind. */
+const MAX_IDLE_MS = 30_000;
 /** Until the first `opened`. A blocked event loop uses up at most this much of the connect timeout. */
 const CONNECT_TICK_MS = 25;
 /** With a reconnect grace, the daemon takes back the commands that do not fit into a resume. */
@@ -143,7 +145,7 @@ export class Session implements LockSession {
     const waitMs = wire.toMs(wire.termsOf(command)?.wait);
     const call = {command, begun, waitMs, deadline, offlineDeadline, onReply, onFailure, sent: 0, repeated: false, abandoned: false, admitted: false};
     if (this.error) onFailure(this.error, call);
-    else this.#wakeBy(this.calls.add(call, waits));
+    else this.#wakeBy(Math.min(this.calls.add(call, waits), begun + TICK_MS));
     this.#alarm.ref();
     this.#flushSoon();
     return call;
@@ -241,7 +243,7 @@ export class Session implements LockSession {
     if (this.#expiry) return undefined;
     if (!this.#online) return this.#silent ? 'silent' : this.#impaired ? 'impaired' : undefined;
     const goingAway = this.#state === 'open' && this.#stream?.goingAway;
-    // An idle session is about to end.
+    // An idle session ends instead.
     if ((this.#silent || goingAway) && !this.#idle && this.#resumable(at)) return this.#silent ? 'silent' : 'goingAway';
     return this.#impaired && this.#state === 'open' && (!this.#stranded || this.#movable(at)) ? 'impaired' : undefined;
   }
@@ -335,7 +337,7 @@ export class Session implements LockSession {
 
   #disconnect(error: HoldfastError, sameDaemon = false): void {
     const at = now();
-    if (this.#stream && !sameDaemon) this.#connector.avoid(this.#stream.connection);
+    if (this.#stream && !sameDaemon && !(this.#idle && this.#online)) this.#connector.avoid(this.#stream.connection);
     const final = this.#expiry ?? (this.#resumable(at) && !this.#idle ? finalError(error, this.#online) : error);
     if (final) return this.#end(final);
     this.#link.selector.drop(this.#alarm.runningTime, {worked: this.#online && at >= this.#openSent + STABLE_MS, sameDaemon});
@@ -441,6 +443,9 @@ export class Session implements LockSession {
       this.#state = 'leaving';
       this.#ping(at); // Fetches the latest renewals, which must last through the move.
       stream.write({commands: [{requestId: this.calls.nextId(), detach: {}}]});
+    } else if (this.#idle) {
+      this.retired = true; // The daemon may be back before the next acquire.
+      this.#wakeBy(at);
     } else {
       this.#retire(stream);
     }
@@ -510,12 +515,12 @@ export class Session implements LockSession {
     if (!this.opened && this.#alarm.runningTime >= this.#connectBy) {
       return this.abort(new UnavailableError(`${this.#stream?.connection.address ?? 'the daemon'} does not respond`));
     }
-    if (this.#idle && at >= this.#lastUse + IDLE_MS && this.opened) {
-      void this.close(new UnavailableError('the session was idle'));
-    }
+    const unused = this.#idle && at >= this.#lastUse + TICK_MS && this.opened !== undefined;
+    if (unused && !this.#worthKeeping(at)) void this.close(new UnavailableError('the session was idle'));
     this.#continueClosing(at);
     if (this.error) return;
-    let next = Math.min(at + (this.opened ? IDLE_MS : CONNECT_TICK_MS), nextParked, this.#expiry ? Infinity : (this.#validity?.until ?? Infinity));
+    const latest = unused && !this.#closing ? this.#lastUse + MAX_IDLE_MS : at + (this.opened ? TICK_MS : CONNECT_TICK_MS);
+    let next = Math.min(latest, nextParked, this.#expiry ? Infinity : (this.#validity?.until ?? Infinity));
     const heartbeats = this.#heartbeats;
     heartbeats.shortestLease = Infinity;
     for (const hold of this.holds) {
@@ -531,14 +536,19 @@ export class Session implements LockSession {
     }
     const due = Math.min(this.#link.selector.nextTick, this.#silent ? Infinity : this.#silentAt);
     this.#wakeBy(Math.min(next, now() + due - this.#alarm.runningTime));
-    if (!this.#onlyCleansUp(at)) return;
+    if (this.#closing || !(unused || this.#onlyCleansUp(at))) return;
     this.#alarm.unref();
     this.#link.unref();
   }
 
+  /** Whether an idle session would serve the next acquire better than a new one. */
+  #worthKeeping(at: number): boolean {
+    return this.#state === 'open' && !this.retired && !this.#impaired && !this.#silent && at < this.#lastUse + MAX_IDLE_MS;
+  }
+
   /** Whether it has only commands that nobody waits for any more. They must not delay the process's exit. */
   #onlyCleansUp(at: number): boolean {
-    if (this.#closing || at < this.#lastUse + RESPONSE_TIMEOUT_MS) return false;
+    if (at < this.#lastUse + RESPONSE_TIMEOUT_MS) return false;
     return !this.holds.inUse && this.calls.all().every(({abandoned}) => abandoned);
   }
 

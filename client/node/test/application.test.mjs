@@ -229,6 +229,17 @@ check('acquires that outnumber the iterations of the event loop do not pile up i
   await Promise.all(calls);
 });
 
+check('an occasional lock reuses the session, which does not keep the process alive', async () => {
+  const source = `const {Client} = require(${JSON.stringify(fileURLToPath(new URL('../dist', import.meta.url)))});
+    const client = new Client({name: 'occasional'});
+    const list = () => console.log(require('node:child_process').execFileSync(process.env.HOLDFAST_BIN + '/holdfast', ['sessions'])
+      .toString().split('\\n').find((line) => line.includes('occasional')).split(' ')[0]);
+    client.withLock('occasional', list).then(() => setTimeout(() => client.withLock('occasional', list), 1000));`;
+  const [first, second] = (await run(process.execPath, ['-e', source], {timeout: 20_000})).stdout.split('\n');
+  assert.ok(first);
+  assert.equal(second, first);
+});
+
 check('a blocked event loop does not fail the first connect', async (t) => {
   const options = {connectTimeoutMs: 1000, ttlMs: 2000};
   const leaders = connect(t, options).observe('vacant');
