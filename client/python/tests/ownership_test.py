@@ -5,6 +5,7 @@ import asyncio
 import contextlib
 import contextvars
 import gc
+import threading
 import weakref
 from concurrent.futures import ThreadPoolExecutor
 
@@ -37,6 +38,71 @@ def test_jobs_of_one_pool_thread_exclude_each_other_but_can_nest(client, key):
         assert pool.submit(client.try_acquire, key).result() is None
     first.release()
     assert is_free(key)
+
+
+def test_a_lock_that_another_thread_has_taken_over_is_not_reentered(client, key):
+    entered, done = threading.Event(), threading.Event()
+
+    def export(lock):
+        with lock:
+            entered.set()
+            done.wait(20)
+
+    with client.lock(key + "outer"):  # its owner holds the key too
+        thread = threading.Thread(target=export, args=[client.acquire(key)])
+        thread.start()
+        assert entered.wait(20)
+        assert client.try_acquire(key) is None
+        done.set()
+        thread.join()
+        assert client.try_acquire(key)
+
+
+def test_a_lock_that_another_task_has_taken_over_is_not_reentered(key):
+    async def main():
+        async with holdfast.aio.Client() as client:
+            lock, entered, done = await client.acquire(key), asyncio.Event(), asyncio.Event()
+
+            async def export():
+                async with lock:
+                    entered.set()
+                    await done.wait()
+
+            exporting = asyncio.create_task(export())
+            await entered.wait()
+            second = await client.try_acquire(key)
+            done.set()
+            await exporting
+            return second
+
+    assert asyncio.run(main()) is None
+
+
+def test_only_reentry_after_the_callers_return_warns(client, key, caplog):
+    def view():
+        return client.try_acquire(key)
+
+    def nested():
+        outer = client.acquire(key + "nested")
+        with client.lock(key + "nested", wait=0):
+            pass
+        with outer:
+            assert client.try_acquire(key + "nested")
+
+    nested()
+    assert view() and view() and view()
+    until(lambda: caplog.records)
+    (message,) = caplog.messages
+    assert repr(key) in message and ".view in " in message and "reentrant=False" in message
+
+
+def test_a_client_can_turn_reentry_off(key):
+    with holdfast.Client(reentrant=False) as client:
+        with client.lock(key) as outer:
+            assert client.try_acquire(key) is None
+            assert client.try_acquire(key, owner=outer.owner)
+        with client.lock(key + "2", reentrant=True):
+            assert client.try_acquire(key + "2", reentrant=True)
 
 
 def test_tasks_that_share_a_context_exclude_each_other(key):

@@ -33,6 +33,34 @@ def current_holder() -> object:
     return _host.thread_id()
 
 
+def start_afresh() -> None:
+    """Makes what follows in this context unrelated to the locks that it has acquired so far."""
+    _chains.set(())
+
+
+class CallSite:
+    """The application's call of the library. It does not keep the frame, whose locals may release the lock."""
+
+    def __init__(self) -> None:
+        frame = sys._getframe()
+        while frame.f_back and str(frame.f_globals.get("__name__")).startswith("holdfast."):
+            frame = frame.f_back
+        self._frame_id, self._code, self._instruction = id(frame), frame.f_code, frame.f_lasti
+
+    def __str__(self) -> str:
+        return f"{self._code.co_qualname} in {self._code.co_filename}"
+
+    def is_running(self) -> bool:
+        """Whether the function that made the call is among the present callers.
+
+        A later run of the function often gets the same frame id. It is told apart by making the same call again.
+        """
+        frame: FrameType | None = sys._getframe()
+        while frame and not (id(frame) == self._frame_id and frame.f_code is self._code):
+            frame = frame.f_back
+        return frame is not None and frame.f_lasti != self._instruction
+
+
 class Chain:
     """One holder in one `contextvars` context. Its locks keep it alive; the context does not."""
 
@@ -50,6 +78,10 @@ class Chain:
         chain = cls(holder)
         _chains.set(tuple(map(weakref.ref, [*live[:_MAX_INHERITED], chain])))
         return chain
+
+    def runs_here(self) -> bool:
+        """Whether the caller is the chain's thread or task, in whatever context."""
+        return self._holder == current_holder()
 
     def _in_own_context(self) -> bool:
         """A copy of a context has the same values, but only the original accepts its tokens, each once."""

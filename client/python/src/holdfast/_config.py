@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import TypedDict
 
 from ._arguments import Seconds, check_flag, check_names, check_path, check_seconds, check_text
+from ._request import LockOptions
 from ._validity import DEFAULT_TTL
 from .errors import InvalidArgumentError
 
@@ -33,6 +34,8 @@ class ClientOptions(TypedDict, total=False):
     #: A release checks the lock's validity and returns, without waiting for the daemon. This client's later calls
     #: follow it, but another process can find the key busy for one more round trip. Default: off.
     background_release: bool
+    #: The default of a lock's `reentrant`. With False, a nested acquire waits unless it names the owner. Default: True.
+    reentrant: bool
     tls_ca: File  #: Enables TLS for TCP addresses and verifies the daemon. HOLDFAST_TLS_CA.
     tls_cert: File  #: For mutual TLS, read for each connection. HOLDFAST_TLS_CERT.
     tls_key: File  #: HOLDFAST_TLS_KEY.
@@ -77,6 +80,7 @@ class Config:
         if not self.connect_timeout:
             raise InvalidArgumentError("connect_timeout must be positive")
         self.background_release = check_flag("background_release", options.get("background_release"))
+        self.lock_defaults = LockOptions(reentrant=check_flag("reentrant", options.get("reentrant", True)))
         self.tls_ca, self.tls_cert, self.tls_key = (
             check_path(name, _setting(options, name, env(name.upper()))) for name in ("tls_ca", "tls_cert", "tls_key")
         )

@@ -13,7 +13,7 @@ from . import _broker, _host, errors
 from ._arguments import Seconds
 from ._broker import Broker, Job
 from ._calls import AcquireCall, Call
-from ._chain import Chain
+from ._chain import CallSite, Chain
 from ._config import ClientOptions, Config
 from ._dialer import Dialer, backoff
 from ._handle import Handle, Steps, run_blocking
@@ -64,6 +64,13 @@ def _hook_child_exit(_process: tuple[int, int]) -> None:
         util.Finalize(None, flush, exitpriority=0)
         if sys.modules["multiprocessing"].get_start_method(allow_none=True) != "spawn":
             util.Finalize(None, close, exitpriority=-sys.maxsize)  # last, after its own children have ended
+
+
+def _check_nested(claim: Claim, broker: Broker) -> None:
+    """Warns if the acquire has reentered only locks that earlier work of this thread left behind."""
+    outers = [outer for outer in claim.sharers() if outer.chain is claim.chain]
+    if outers and all(not outer.scoped and outer.site and not outer.site.is_running() for outer in outers):
+        broker.warnings.stale_reentry(claim.request.keys[0], str(outers[0].site))
 
 
 class BaseClient:
@@ -118,7 +125,8 @@ class BaseClient:
 
     def _acquire(self, lock: Handle, keys: Keys, wait: Seconds | None, options: LockOptions) -> Steps[None]:
         """Fills in the handle. After any exception the caller must abandon it."""
-        request, broker = Request(self._dialer.config.namespace, keys, wait, options), self._broker()
+        config = self._dialer.config
+        request, broker = Request(config.namespace, keys, wait, {**config.lock_defaults, **options}), self._broker()
         if self._leading:
             self._check_not_leading(request)
         chain = Chain.current() if request.reentrant else None
@@ -157,6 +165,9 @@ class BaseClient:
                 raise copy.copy(self._dialer.explain(error))
             yield max(min(backoff(attempt), retry_until() - clock()), 0)
             attempt += 1
+        if chain and not request.owner and not request.limit:
+            call.claim.site = CallSite()
+            _check_nested(call.claim, broker)
         if request.limit and call.claim.reentered and not request.owner and not self._warned_of_permits:
             self._warned_of_permits = True
             _host.log.warning(

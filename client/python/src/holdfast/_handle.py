@@ -133,8 +133,12 @@ class Handle:
 
     def _begin_block(self) -> None:
         """From here on, closing the client keeps the key."""
-        self._claim.scoped = True
+        claim = self._claim
+        chain = None if claim.scoped else claim.chain
+        claim.scoped = True
         self.check()
+        if chain and not chain.runs_here():
+            self._post(claim.leave_chain)  # this thread or task has taken the lock over
 
     def _listen(self, listener: Callable[[], object]) -> None:
         """Calls the listener once the lock is lost or released. It must neither block nor raise."""

@@ -5,7 +5,7 @@ import math
 from collections import Counter, deque
 from collections.abc import Callable, Iterator, Sequence
 
-from ._chain import Chain
+from ._chain import CallSite, Chain
 from ._pb.session_pb2 import KnownHold, SessionOpened, SessionResume
 from ._pb.types_pb2 import MODE_EXCLUSIVE, MODE_SHARED, Grant
 from ._request import Request
@@ -75,6 +75,7 @@ class Claim:
 
     def __init__(self, request: Request, chain: Chain | None) -> None:
         self.request, self.chain = request, chain
+        self.site: CallSite | None = None  # of a reentrant acquire
         self.delivered = False  # the application has the handle
         self.scoped = False  # a block runs under it
         self.released = False
@@ -110,6 +111,10 @@ class Claim:
             except IndexError:
                 return
             listener()
+
+    def sharers(self) -> list["Claim"]:
+        """The other unreleased claims of its holds."""
+        return [claim for hold in self.holds for claim in hold.claims.copy() if claim is not self and not claim.released]
 
     def join_chain(self, chains: Chains) -> None:
         if self.chain:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What a client logs about its locks, so that a default limit is no surprise."""
+"""What a client logs about its locks, so that a limit or a mistake is no surprise."""
 
 from collections.abc import Callable
 
@@ -22,6 +22,13 @@ class Warnings:
 
     def indirect(self) -> None:
         self._once("indirect", "ttl=0 keeps locks through a long stall only on a direct connection, and this is none")
+
+    def stale_reentry(self, key: str, site: str) -> None:
+        self._once(
+            "reentry",
+            f"this thread or task reentered lock {key!r}, which an earlier call of {site} acquired and did not release; "
+            "if the two are unrelated, both now run under the lock: pass reentrant=False to the acquire or the client",
+        )
 
     def _once(self, kind: str, message: str) -> None:
         if kind not in self._given:
