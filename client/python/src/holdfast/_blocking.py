@@ -23,6 +23,7 @@ from ._serialized import parse
 from ._sessionless import SessionlessHandle, SessionlessOptions
 from ._state import KeyState
 from ._template import KeyTemplate, warn_of_fields
+from ._transactions import in_django_transaction
 from .errors import HoldfastError, LockBusyError, LockLostError
 
 P = ParamSpec("P")
@@ -102,7 +103,10 @@ class Lock(Handle):
         If the daemon or its store is silent it returns after 10 s, and the release continues in the background.
         Any thread, signal handler or finalizer may call it.
         """
-        run_blocking(await_release(self._begin_release()))
+        repeated, done = self._claim.released, self._begin_release()
+        if not repeated:
+            self._check_committed()
+        run_blocking(await_release(done))
 
     def heartbeat(self) -> None:
         """Reports progress on a lock acquired with `heartbeat`."""
@@ -138,9 +142,11 @@ class Lock(Handle):
         self._end_block(self, error, statement)
 
     def _end_block(self, manager: object, error: BaseException | None, statement: Statement | None) -> None:
-        done = self._begin_release()
+        repeated, done = self._claim.released, self._begin_release()
         if statement:
             statement.finish(manager)
+        if not repeated and error is None:  # an exception usually rolls the transaction back
+            self._check_committed()
         try:
             run_blocking(await_release(done))
         except HoldfastError as failure:
@@ -148,6 +154,11 @@ class Lock(Handle):
                 raise
             if not isinstance(error, LockLostError):
                 error.add_note(f"holdfast: {failure}")
+
+    def _check_committed(self) -> None:
+        claim = self._claim
+        if claim.released and not claim.request.limit and in_django_transaction() and not claim.sharers():
+            self._broker.warnings.open_transaction(self.key)
 
 
 class Leadership(Lock):

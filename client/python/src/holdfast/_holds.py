@@ -114,7 +114,9 @@ class Claim:
 
     def sharers(self) -> list["Claim"]:
         """The other unreleased claims of its holds."""
-        return [claim for hold in self.holds for claim in hold.claims.copy() if claim is not self and not claim.released]
+        return [
+            claim for hold in self.holds for claim in hold.claims.copy() if claim is not self and not claim.released
+        ]
 
     def join_chain(self, chains: Chains) -> None:
         if self.chain:

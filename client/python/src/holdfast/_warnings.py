@@ -30,6 +30,13 @@ class Warnings:
             "if the two are unrelated, both now run under the lock: pass reentrant=False to the acquire or the client",
         )
 
+    def open_transaction(self, key: str) -> None:
+        self._once(
+            "transaction",
+            f"lock {key!r} was released inside an open transaction, so its next holder can read the data from before "
+            "the commit; acquire it outside the transaction, or use holdfast.django.lock_for_transaction",
+        )
+
     def _once(self, kind: str, message: str) -> None:
         if kind not in self._given:
             self._given.add(kind)

@@ -1,0 +1,63 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Locks for Django. Add "holdfast.django" to INSTALLED_APPS, so that no request reenters an earlier one's lock."""
+
+import weakref
+from typing import Unpack
+
+from django.db import transaction
+
+from .. import _host
+from .._arguments import Seconds
+from .._blocking import Client, Lock
+from .._handle import await_release, run_blocking
+from .._request import Keys, LockOptions, check_call
+from ..errors import HoldfastError
+
+__all__ = ["lock_for_transaction"]
+
+
+class _Release:
+    """A callback for `on_commit`. Django has no hook for a rollback, but drops the callback then."""
+
+    def __init__(self, client: Client, lock: Lock) -> None:
+        self.client, self.lock = client, lock
+        weakref.finalize(self, lock.release_nowait).atexit = False
+
+    def __call__(self) -> None:
+        try:
+            run_blocking(await_release(self.lock._begin_release()))
+        except HoldfastError as error:  # raising it would not undo the commit, and would skip the later callbacks
+            _host.log.error("a transaction was committed without its lock: %s", error)
+
+
+#: The locks of each connection's open transaction.
+_releases = weakref.WeakKeyDictionary[object, weakref.WeakSet[_Release]]()
+
+
+def lock_for_transaction(
+    client: Client, key: Keys, *, using: str | None = None, wait: Seconds | None = None, **options: Unpack[LockOptions]
+) -> Lock:
+    """Acquires a lock that is released after the open transaction of the database `using` commits or rolls back.
+
+    A rollback to a savepoint from before this call releases it too. The transaction can acquire the key again.
+    A loss does not prevent the commit, so call `check()` on the result after the last write.
+
+    Raises `TransactionManagementError` outside `atomic`, and otherwise what `Client.acquire` does.
+    """
+    keys, connection = check_call(key, options), transaction.get_connection(using)
+    if not connection.in_atomic_block:
+        raise transaction.TransactionManagementError("lock_for_transaction needs an open transaction; use atomic()")
+    releases = _releases.setdefault(connection, weakref.WeakSet())
+    held = (release.lock for release in releases if release.client is client and release.lock.held)
+    if outer := next((lock for lock in held if lock.tokens.keys() & keys), None):
+        options = {"owner": outer.owner, **options}
+    lock = client.acquire(key, wait=wait, **options)
+    try:
+        lock._begin_block()
+        release = _Release(client, lock)
+        transaction.on_commit(release, using)
+        releases.add(release)
+        return lock
+    except BaseException:
+        lock.release_nowait()
+        raise
