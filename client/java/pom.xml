@@ -12,6 +12,7 @@
     </license>
   </licenses>
   <modules>
+    <module>grpc</module>
     <module>client</module>
     <module>junit</module>
     <module>shedlock-default-core</module>

@@ -109,6 +109,19 @@ class Fragments {
   public static void main(String[] args) throws Exception { try (HoldfastClient client = HoldfastClient.create()) { %s } }
 }"""
 
+JAVA_GENERATED = """import holdfast.v1.*;
+class Generated {
+  public static void main(String[] args) {
+    var channel = io.grpc.ManagedChannelBuilder.forTarget(System.getenv("HOLDFAST_ADDRESS")).usePlaintext().build();
+    LockServiceGrpc.newBlockingStub(channel).whoAmI(Lock.WhoAmIRequest.getDefaultInstance());
+  }
+}"""
+JAVA_ALONE = """class Alone {
+  public static void main(String[] args) throws Exception {
+    System.out.println("fencing token " + example.holdfast.HoldfastClient.create().withLock("alone", lock -> lock.token()));
+  }
+}"""
+
 
 def java(folder):
     page, reference = "client/java/README.md", "client/java/REFERENCE.md"
@@ -129,6 +142,14 @@ def java(folder):
     shell("javac -J-XX:TieredStopAtLevel=1 -cp 'lib/*' -d lib ReportTest.java ShippingTest.java", folder)
     launcher = "org.junit.platform.console.ConsoleLauncher execute -cp lib -c ReportTest -c ShippingTest"
     assert " 3 tests successful" in run_tests(run + launcher, folder)
+    write(folder / "Generated.java", JAVA_GENERATED)
+    shell(run + "Generated.java", folder)
+    # Without gRPC, and in one folder as in a jar that an application has packed without merging anything.
+    shell("mkdir packed; cd packed; for jar in ../lib/holdfast-client-* ../lib/slf4j-api-*; do jar xf $jar; done", folder)
+    shared = [path for path in (folder / "packed").rglob("*.class") if not re.search("/(example/holdfast|org/slf4j)/|module-info", str(path))]
+    assert not shared, f"these could clash with the application's classes: {shared[:10]}"
+    write(folder / "Alone.java", JAVA_ALONE)
+    expect_tokens("java -XX:TieredStopAtLevel=1 -cp packed Alone.java", folder)
 
 
 CPP_PROJECT = """cmake_minimum_required(VERSION 3.25)

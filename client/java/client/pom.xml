@@ -10,19 +10,10 @@
   <artifactId>holdfast-client</artifactId>
   <dependencies>
     <dependency>
-      <groupId>io.grpc</groupId>
-      <artifactId>grpc-netty-shaded</artifactId>
-      <version>${grpc.version}</version>
-    </dependency>
-    <dependency>
-      <groupId>io.grpc</groupId>
-      <artifactId>grpc-protobuf</artifactId>
-      <version>${grpc.version}</version>
-    </dependency>
-    <dependency>
-      <groupId>io.grpc</groupId>
-      <artifactId>grpc-stub</artifactId>
-      <version>${grpc.version}</version>
+      <!-- The jar has its own copy. This one is for applications that use the generated classes, and can be excluded. -->
+      <groupId>example.holdfast</groupId>
+      <artifactId>holdfast-grpc</artifactId>
+      <version>${project.version}</version>
     </dependency>
     <dependency>
       <groupId>io.opentelemetry</groupId>
@@ -44,34 +35,83 @@
     </dependency>
   </dependencies>
   <build>
-    <extensions>
-      <extension>
-        <groupId>kr.motd.maven</groupId>
-        <artifactId>os-maven-plugin</artifactId>
-        <version>1.7.1</version>
-      </extension>
-    </extensions>
     <plugins>
       <plugin>
-        <groupId>org.xolstice.maven.plugins</groupId>
-        <artifactId>protobuf-maven-plugin</artifactId>
-        <version>0.6.1</version>
+        <artifactId>maven-jar-plugin</artifactId>
         <configuration>
-          <protoSourceRoot>${holdfast.root}/proto</protoSourceRoot>
-          <includes>
-            <include>holdfast/v1/*.proto</include>
-          </includes>
-          <checkStaleness>true</checkStaleness>
-          <protocArtifact>com.google.protobuf:protoc:${protobuf.version}:exe:${os.detected.classifier}</protocArtifact>
-          <pluginId>grpc-java</pluginId>
-          <pluginArtifact>io.grpc:protoc-gen-grpc-java:${grpc.version}:exe:${os.detected.classifier}</pluginArtifact>
+          <!-- Otherwise a second build would shade the shaded jar. -->
+          <forceCreation>true</forceCreation>
         </configuration>
+      </plugin>
+      <plugin>
+        <!-- An application's other dependencies often decide the versions of gRPC and protobuf. -->
+        <artifactId>maven-shade-plugin</artifactId>
+        <version>3.6.0</version>
         <executions>
           <execution>
             <goals>
-              <goal>compile</goal>
-              <goal>compile-custom</goal>
+              <goal>shade</goal>
             </goals>
+            <configuration>
+              <createDependencyReducedPom>false</createDependencyReducedPom>
+              <artifactSet>
+                <includes>
+                  <include>example.holdfast:holdfast-grpc</include>
+                  <include>io.grpc:*</include>
+                  <include>io.perfmark:perfmark-api</include>
+                  <include>com.google.code.gson:gson</include>
+                  <include>com.google.guava:*</include>
+                  <include>com.google.protobuf:protobuf-java</include>
+                </includes>
+              </artifactSet>
+              <relocations>
+                <relocation>
+                  <pattern>com.google</pattern>
+                  <shadedPattern>example.holdfast.shaded.com.google</shadedPattern>
+                </relocation>
+                <relocation>
+                  <pattern>io.grpc</pattern>
+                  <shadedPattern>example.holdfast.shaded.io.grpc</shadedPattern>
+                </relocation>
+                <relocation>
+                  <pattern>io.perfmark</pattern>
+                  <shadedPattern>example.holdfast.shaded.io.perfmark</shadedPattern>
+                </relocation>
+                <relocation>
+                  <pattern>holdfast.v1</pattern>
+                  <shadedPattern>example.holdfast.shaded.holdfast.v1</shadedPattern>
+                  <excludes>
+                    <!-- These strings are the services' names on the wire. -->
+                    <exclude>holdfast.v1.AdminService</exclude>
+                    <exclude>holdfast.v1.LockService</exclude>
+                  </excludes>
+                </relocation>
+              </relocations>
+              <filters>
+                <filter>
+                  <artifact>*:*</artifact>
+                  <excludes>
+                    <exclude>**/*.proto</exclude>
+                    <exclude>**/module-info.class</exclude>
+                    <!-- Netty would not find them under its new name. TLS comes from the JDK. -->
+                    <exclude>META-INF/native*/**</exclude>
+                    <exclude>META-INF/proguard/**</exclude>
+                    <exclude>META-INF/io.netty.versions.properties</exclude>
+                    <exclude>META-INF/services/reactor.*</exclude>
+                  </excludes>
+                </filter>
+                <filter>
+                  <!-- An earlier version generated these here, and a build directory may still have them. -->
+                  <artifact>example.holdfast:holdfast-client</artifact>
+                  <excludes>
+                    <exclude>holdfast/**</exclude>
+                  </excludes>
+                </filter>
+              </filters>
+              <transformers>
+                <transformer implementation="org.apache.maven.plugins.shade.resource.ServicesResourceTransformer"/>
+              </transformers>
+            </configuration>
           </execution>
         </executions>
       </plugin>
