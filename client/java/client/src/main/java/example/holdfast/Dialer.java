@@ -130,10 +130,10 @@ final class Dialer {
   }
 
   /** Adds what to do if no daemon has ever responded. */
-  UnavailableException explain(UnavailableException failure) {
+  HoldfastException explain(UnavailableException failure) {
     return everConnected ? failure : new UnavailableException(failure.getMessage()
         + ". No daemon was reached at " + String.join(", ", settings.addresses())
-        + ". Start one with `holdfastd`, or set HOLDFAST_ADDRESS.");
+        + ". Start one with `holdfastd`, or set HOLDFAST_ADDRESS.").causedBy(failure.getCause());
   }
 
   /** A pause of up to a second, with jitter. */
@@ -168,7 +168,7 @@ final class Dialer {
     try {
       return read.get();
     } catch (InvalidArgumentException e) {
-      throw new UnavailableException(e.getMessage());
+      throw new UnavailableException(e.getMessage()).causedBy(e.getCause());
     }
   }
 
@@ -185,7 +185,8 @@ final class Dialer {
           .maxInboundMessageSize(MAX_RESPONSE_BYTES)
           .build();
     } catch (IOException | IllegalArgumentException e) {
-      throw new InvalidArgumentException("cannot set up a connection to " + endpoint.address + ": " + e.getMessage());
+      throw new InvalidArgumentException("cannot set up a connection to " + endpoint.address + ": " + e.getMessage())
+          .causedBy(e);
     }
   }
 
@@ -201,7 +202,8 @@ final class Dialer {
   private NettyChannelBuilder tcp(Endpoint endpoint, int peer) throws IOException {
     Credentials credentials = settings.credentials();
     String authority = Objects.requireNonNullElse(credentials.serverName(), endpoint.address);
-    return NettyChannelBuilder.forAddress(endpoint.host, endpoint.port, credentials.transport(endpoint.host))
+    // The route knows the host. In the target, gRPC would reject a name with an underscore.
+    return NettyChannelBuilder.forTarget("dns:///daemon", credentials.transport(endpoint.host))
         .channelType(NioSocketChannel.class)
         .nameResolverFactory(endpoint.new Route(settings.executor(), peer))
         .overrideAuthority(authority.replaceFirst("\\.(:\\d+)?$", "$1")); // TLS names have no trailing dot

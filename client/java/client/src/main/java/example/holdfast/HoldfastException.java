@@ -19,4 +19,10 @@ public class HoldfastException extends RuntimeException {
   HoldfastException(String message) {
     super(message);
   }
+
+  /** {@code cause} may be null. */
+  HoldfastException causedBy(Throwable cause) {
+    initCause(cause);
+    return this;
+  }
 }

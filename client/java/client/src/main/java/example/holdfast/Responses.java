@@ -64,6 +64,6 @@ final class Responses<R> extends ClientCall.Listener<R> {
 
   @Override
   public void onClose(Status status, Metadata trailers) {
-    fail(() -> Wire.exception(Wire.error(address, status, trailers)));
+    fail(() -> Wire.exception(Wire.error(address, status, trailers), status.getCause()));
   }
 }

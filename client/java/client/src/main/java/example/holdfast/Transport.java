@@ -154,11 +154,10 @@ final class Transport implements ClientSession.Listener {
     closed.complete(null);
   }
 
-  private void onOpenFailed(Types.Error error) {
+  private void onOpenFailed(HoldfastException cause) {
     first.drop();
     dialer.candidates.avoid(first.candidate);
     first = null;
-    HoldfastException cause = Wire.exception(error);
     if (!(cause instanceof UnavailableException failure)) {
       session.end(LossReason.SESSION_CLOSED, cause);
     } else if (outage.add(failure) == 0) {
@@ -183,7 +182,8 @@ final class Transport implements ClientSession.Listener {
     session.disconnected(cut);
     if (!session.canResume() || !Wire.isBreak(error, stream.opened)) {
       boolean takenOver = error.getReason() == ErrorReason.ERROR_REASON_TAKEN_OVER;
-      session.end(takenOver ? LossReason.TAKEN_OVER : LossReason.SESSION_CLOSED, Wire.exception(error));
+      session.end(takenOver ? LossReason.TAKEN_OVER : LossReason.SESSION_CLOSED,
+          Wire.exception(error, stream.cause));
       finish();
     } else if (stream.opened && !session.isOver()) {
       Log.warn("Resuming the session: " + error.getMessage());
@@ -223,6 +223,7 @@ final class Transport implements ClientSession.Listener {
     private long openedAt;
     private long messages;
     private boolean dropped;
+    private Throwable cause; // of its end, if that came from this process
 
     Stream(Candidate candidate) {
       this.candidate = candidate;
@@ -264,6 +265,7 @@ final class Transport implements ClientSession.Listener {
       } else {
         // A status from the daemon has trailers, and gRPC reports its own failures with other codes.
         boolean cut = status.getCode() == Status.Code.UNAVAILABLE && trailers.keys().isEmpty();
+        cause = status.getCause();
         onEnd(Wire.error(address(), status, trailers), cut);
       }
     }
@@ -301,6 +303,7 @@ final class Transport implements ClientSession.Listener {
         SessionRequest request = this == current() ? session.openRequest(process) : session.probeRequest();
         call = connection.start(LockServiceGrpc.getSessionMethod(), request, this);
       } catch (UnavailableException e) {
+        cause = e.getCause();
         fail(e.getMessage());
       }
     }
@@ -350,7 +353,7 @@ final class Transport implements ClientSession.Listener {
 
     private void onEnd(Types.Error error, boolean cut) {
       if (selector == null) {
-        onOpenFailed(error);
+        onOpenFailed(Wire.exception(error, cause));
       } else if (this == current()) {
         onBreak(this, error, cut);
       } else {

@@ -73,7 +73,7 @@ final class Wire {
       case OK, INTERNAL, UNKNOWN -> Status.Code.UNAVAILABLE;
       default -> status.getCode();
     };
-    String cause = status.getCause() == null ? "" : ": " + status.getCause().getMessage();
+    String cause = status.getCause() == null ? "" : ": " + status.getCause();
     return Types.Error.newBuilder()
         .setCode(code.value())
         .setMessage("daemon " + address + ": " + Objects.toString(status.getDescription(), "stream ended") + cause)
@@ -110,6 +110,11 @@ final class Wire {
   static boolean missedStore(Types.Error error) {
     return error.getReason() == ErrorReason.ERROR_REASON_STORE_UNREACHABLE
         || error.getReason() == ErrorReason.ERROR_REASON_STORE_REFUSED;
+  }
+
+  /** {@code cause} is what failed in this process, or null. */
+  static HoldfastException exception(Types.Error error, Throwable cause) {
+    return exception(error).causedBy(cause);
   }
 
   static HoldfastException exception(Types.Error error) {

@@ -3,12 +3,16 @@
 package example.holdfast;
 
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertInstanceOf;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.io.IOException;
 import java.net.InetSocketAddress;
 import java.nio.channels.ServerSocketChannel;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Duration;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -20,6 +24,26 @@ class HostNameTest extends DaemonTestBase {
       assertFalse(builder.build().inspect("k").locked());
       assertTrue(builder.build().observe("k").next().isEmpty());
       assertTrue(builder.build().tryAcquire("k").isPresent());
+    }
+  }
+
+  @Test
+  void aNameMayHaveAnUnderscore(@TempDir Path folder) throws Exception {
+    Path hosts = Files.writeString(folder.resolve("hosts"), "127.0.0.1 lock_daemon\n");
+    var listener = ServerSocketChannel.open().bind(new InetSocketAddress("127.0.0.1", 0));
+    try (Relay relay = new Relay(listener, "lock_daemon:" + listener.socket().getLocalPort(), daemon.address())) {
+      ChildJvm.run(folder, "-Djdk.net.hosts.file=" + hosts, Program.class.getName(), relay.address);
+    }
+  }
+
+  @Test
+  void aFailureToConnectKeepsItsCause(@TempDir Path folder) {
+    ClientBuilder builder = HoldfastClient.builder().addresses("unix://" + folder.resolve("absent"));
+    try (HoldfastClient lonely = builder.connectTimeout(Duration.ofSeconds(2)).build()) {
+      assertInstanceOf(IOException.class,
+          assertThrows(UnavailableException.class, () -> lonely.acquire("k")).getCause());
+      assertInstanceOf(IOException.class,
+          assertThrows(UnavailableException.class, () -> lonely.inspect("k")).getCause());
     }
   }
 
