@@ -132,6 +132,15 @@ final class ClientSession {
     return holds.lossOf(lock, advance());
   }
 
+  /** Whether another lock keeps one of this lock's keys held. */
+  synchronized boolean isShared(HeldLock lock) {
+    return lock.holds.stream().flatMap(hold -> hold.locks.stream()).anyMatch(other -> other != lock);
+  }
+
+  Warnings warnings() {
+    return settings.warnings();
+  }
+
   /** With {@code unused}, the application never received the lock, and its minimum hold is dropped. */
   synchronized CompletableFuture<?> release(HeldLock lock, boolean unused) {
     long now = advance();

@@ -2,14 +2,35 @@
 
 package example.holdfast;
 
+import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
+import java.util.concurrent.CompletionStage;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executor;
+import java.util.concurrent.Flow;
+import java.util.concurrent.Future;
+import java.util.stream.Stream;
 
 /** Blocking waits that throw a failure as it is, with the caller's stack trace. */
 final class Futures {
+  private static final Set<String> LAZY_TYPES = Set.of(
+      CompletionStage.class.getName(), Flow.Publisher.class.getName(), "org.reactivestreams.Publisher");
+  private static final ClassValue<Boolean> IS_LAZY = new ClassValue<>() {
+    @Override
+    protected Boolean computeValue(Class<?> type) {
+      return LAZY_TYPES.contains(type.getName())
+          || (type.getSuperclass() != null && get(type.getSuperclass()))
+          || Stream.of(type.getInterfaces()).anyMatch(this::get);
+    }
+  };
+
   private Futures() {}
+
+  /** Whether the value stands for work that is yet to end. */
+  static boolean isUnfinished(Object value) {
+    return value instanceof Future<?> future ? !future.isDone() : value != null && IS_LAZY.get(value.getClass());
+  }
 
   static <T> T get(CompletableFuture<T> future) throws InterruptedException {
     try {

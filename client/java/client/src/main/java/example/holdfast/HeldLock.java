@@ -2,6 +2,7 @@
 
 package example.holdfast;
 
+import holdfast.v1.Types.Mode;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
@@ -27,6 +28,10 @@ public class HeldLock implements AutoCloseable {
   boolean viewed;
   /** The thread of the blocking call that took it, or null. */
   volatile Thread acquirer;
+  /** Of a plain, reentrant acquire, or null. Used by the thread that made it. */
+  CallSite site;
+  /** Only the end of its transaction releases it. */
+  volatile boolean transactional;
   private final ClientSession session;
   private final Executor executor;
   private final CompletableFuture<LockLostException> lost = new CompletableFuture<>();
@@ -114,7 +119,14 @@ public class HeldLock implements AutoCloseable {
   }
 
   CompletableFuture<?> startRelease() {
-    return released.complete(null) ? session.release(this, false) : released;
+    if (transactional || !released.complete(null)) {
+      return CompletableFuture.completedFuture(null);
+    }
+    CompletableFuture<?> release = session.release(this, false);
+    if (SpringTransactions.mayWrite() && request.terms().getMode() != Mode.MODE_PERMIT && !session.isShared(this)) {
+      session.warnings().openTransaction(keys().get(0));
+    }
+    return release;
   }
 
   /** For a lost lock. A later {@link #close} still reports the loss. */

@@ -68,7 +68,28 @@ public class HoldfastClient implements AutoCloseable {
 
   /** Acquires 1 to 16 keys, all or none, without deadlock in any order. The lock is lost if any of its keys is. */
   public HeldLock acquireAll(List<String> keys, LockOptions options) throws InterruptedException {
-    return acquireInThread(keys, options, false);
+    return notePlain(acquireInThread(keys, options, false), options);
+  }
+
+  /** As {@link #acquireForTransaction(List, LockOptions)}, for one key. */
+  public HeldLock acquireForTransaction(String key, LockOptions options) throws InterruptedException {
+    return acquireForTransaction(List.of(key), options);
+  }
+
+  /**
+   * Acquires a lock that is released after this thread's Spring transaction has committed or rolled back, and not by
+   * closing the lock or the client. If it is lost before the commit, the transaction rolls back with
+   * {@link LockLostException}. Call it before the transaction's first read.
+   *
+   * @throws IllegalStateException if the thread has no transaction
+   */
+  public HeldLock acquireForTransaction(List<String> keys, LockOptions options) throws InterruptedException {
+    if (!SpringTransactions.isOpen()) {
+      throw new IllegalStateException("acquireForTransaction needs an open Spring transaction in this thread");
+    }
+    HeldLock lock = acquireInThread(keys, options, true);
+    SpringTransactions.Release.register(lock);
+    return lock;
   }
 
   /** Runs the work under an exclusive lock; see {@link #withLock(String, LockOptions, LockedWork)}. */
@@ -92,7 +113,11 @@ public class HoldfastClient implements AutoCloseable {
       throws E, InterruptedException {
     Objects.requireNonNull(work, "work");
     try (HeldLock lock = acquireInThread(keys, options, true)) {
-      return work.run(lock);
+      T result = work.run(lock);
+      if (Futures.isUnfinished(result)) {
+        dialer.settings.warnings().unfinishedWork(keys.get(0));
+      }
+      return result;
     }
   }
 
@@ -128,7 +153,7 @@ public class HoldfastClient implements AutoCloseable {
   /** Returns empty instead of waiting for another holder, whatever the options' wait. */
   public Optional<HeldLock> tryAcquire(String key, LockOptions options) {
     try {
-      return Optional.of(acquireUninterruptibly(key, options.withWait(Duration.ZERO), false));
+      return Optional.of(notePlain(acquireUninterruptibly(key, options.withWait(Duration.ZERO), false), options));
     } catch (LockBusyException e) {
       return Optional.empty();
     }
@@ -307,10 +332,22 @@ public class HoldfastClient implements AutoCloseable {
     return threadLocks.get().add(await(keys, nest(keys, options), scoped), options.reentrant);
   }
 
+  /** A plain lock can outlive the task of a pooled thread, whose next task would reenter it. */
+  private static HeldLock notePlain(HeldLock lock, LockOptions options) {
+    lock.site = options.reentrant ? CallSite.current() : null;
+    return lock;
+  }
+
   private LockOptions nest(List<String> keys, LockOptions options) {
     ThreadLocks own = threadLocks.get();
     LockOptions nested = own.nest(keys, options);
     own.checkNotLeading(keys, nested);
+    if (nested != options && options.template.getMode() != Mode.MODE_PERMIT) {
+      List<HeldLock> outers = own.reenterable(keys);
+      if (!outers.isEmpty() && outers.stream().allMatch(outer -> outer.site != null && !outer.site.isRunning())) {
+        dialer.settings.warnings().staleReentry(outers.get(0).keys().get(0), outers.get(0).site);
+      }
+    }
     if (nested != options
         && options.template.getMode() == Mode.MODE_PERMIT
         && own.reenterable(keys).stream().anyMatch(HeldLock::isHeld)

@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package example.holdfast;
+
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+
+/** Follows the calling thread's transaction if the application has spring-tx, an optional dependency. */
+final class SpringTransactions {
+  private static final boolean AVAILABLE = isAvailable();
+
+  private SpringTransactions() {}
+
+  static boolean isOpen() {
+    // Synchronization ends with the commit or the rollback, before the callbacks that follow it.
+    return AVAILABLE
+        && TransactionSynchronizationManager.isActualTransactionActive()
+        && TransactionSynchronizationManager.isSynchronizationActive();
+  }
+
+  static boolean mayWrite() {
+    return isOpen() && !TransactionSynchronizationManager.isCurrentTransactionReadOnly();
+  }
+
+  private static boolean isAvailable() {
+    try {
+      Class.forName("org.springframework.transaction.support.TransactionSynchronizationManager");
+      return true;
+    } catch (ClassNotFoundException e) {
+      return false;
+    }
+  }
+
+  /** Releases a lock after its transaction. Load this class only if one is open. */
+  record Release(HeldLock lock) implements TransactionSynchronization {
+    static void register(HeldLock lock) {
+      TransactionSynchronizationManager.registerSynchronization(new Release(lock));
+      lock.transactional = true;
+    }
+
+    @Override
+    public void beforeCommit(boolean readOnly) {
+      lock.ensureHeld();
+    }
+
+    @Override
+    public void afterCompletion(int status) {
+      lock.transactional = false;
+      try {
+        lock.close();
+      } catch (LockLostException e) {
+        if (status != STATUS_ROLLED_BACK) {
+          Log.warn("The " + lock + " was lost during the commit of its transaction.", e);
+        }
+      }
+    }
+  }
+}
