@@ -74,6 +74,11 @@ func (c Config) resolve(getenv func(string) string) (Config, error) {
 			c.Addresses = append(c.Addresses, strings.TrimSpace(address))
 		}
 	}
+	for i, address := range c.Addresses {
+		if path, ok := strings.CutPrefix(address, "unix:/"); ok && !strings.HasPrefix(path, "/") {
+			c.Addresses[i] = "unix:///" + path
+		}
+	}
 	c.Namespace = cmp.Or(c.Namespace, getenv("HOLDFAST_NAMESPACE"))
 	c.Name = cmp.Or(c.Name, fmt.Sprintf("%.30s (Go)", strings.ToValidUTF8(filepath.Base(os.Args[0]), "?")))
 	c.TTL = cmp.Or(c.TTL, defaultTTL)

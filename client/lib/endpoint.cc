@@ -15,6 +15,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 #include "client/lib/bearer_token.h"
 #include "src/base/clock.h"
 #include "src/base/pem.h"
@@ -24,8 +25,6 @@ namespace holdfast::client {
 namespace {
 
 constexpr int kMaxResponseBytes = 64 << 20;
-
-constexpr absl::string_view kUnixScheme = "unix://";
 
 bool IsHostAndPort(absl::string_view address) {
   const size_t colon = address.rfind(':');
@@ -38,10 +37,7 @@ bool IsHostAndPort(absl::string_view address) {
   return bracketed || host.find_first_of(":/ []") == absl::string_view::npos;
 }
 
-bool IsUnixPath(absl::string_view address) {
-  return absl::StartsWith(address, kUnixScheme) && address.size() > kUnixScheme.size() + 1 &&
-         address[kUnixScheme.size()] == '/';
-}
+bool IsUnixPath(absl::string_view address) { return !SocketPathOf(address).empty(); }
 
 // A target has one address family, so beside IPv6 addresses those of IPv4 take their mapped form.
 std::string TargetOf(const std::vector<std::string>& ips, absl::string_view address) {
@@ -112,6 +108,12 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> Connect(absl::string_view address
                                                        const AuthOptions& auth,
                                                        absl::Duration handshake_timeout) {
   return ConnectVia({}, address, tls, auth, handshake_timeout);
+}
+
+absl::string_view SocketPathOf(absl::string_view address) {
+  if (!absl::ConsumePrefix(&address, "unix:")) return {};
+  absl::ConsumePrefix(&address, "//");
+  return address.size() > 1 && address.front() == '/' ? address : absl::string_view();
 }
 
 bool HasHostName(absl::string_view address) {

@@ -48,6 +48,9 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> ConnectVia(const std::vector<std:
                                                           const AuthOptions& auth,
                                                           absl::Duration handshake_timeout);
 
+// The path in unix:///path or unix:/path. Empty for any other address.
+absl::string_view SocketPathOf(absl::string_view address);
+
 // Whether the address is HOST:PORT with a host that is not an IP address.
 bool HasHostName(absl::string_view address);
 

@@ -14,7 +14,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/numbers.h"
-#include "absl/strings/strip.h"
+#include "client/lib/endpoint.h"
 
 namespace holdfast::client {
 namespace {
@@ -57,10 +57,11 @@ std::optional<v1::ClientProcess> DescribeProcess(absl::string_view address) {
   }
   process.set_pid_namespace(file.st_ino);
   process.set_pid(static_cast<uint32_t>(getpid()));
-  if (!absl::ConsumePrefix(&address, "unix://")) {
+  const std::string socket(SocketPathOf(address));
+  if (socket.empty()) {
     uint32_t port = 0;
     if (absl::SimpleAtoi(address.substr(address.rfind(':') + 1), &port)) process.set_port(port);
-  } else if (stat(std::string(address).c_str(), &file) == 0) {
+  } else if (stat(socket.c_str(), &file) == 0) {
     process.set_socket_device(static_cast<uint64_t>(file.st_dev));
     process.set_socket_inode(file.st_ino);
   }

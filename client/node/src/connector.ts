@@ -65,7 +65,7 @@ export class Connector {
   constructor(options: ClientOptions) {
     checkTypes(options);
     const address = options.address ?? env('ADDRESS') ?? '127.0.0.1:7420';
-    this.addresses = String(address).split(',').map((part) => part.trim());
+    this.addresses = String(address).split(',').map((part) => part.trim().replace(/^unix:\/(?!\/)/, 'unix:///'));
     this.timeoutMs = checkNumber('connectTimeoutMs', options.connectTimeoutMs ?? 5000, 1, 2 ** 31 - 1);
     this.#token = options.authToken ?? env('AUTH_TOKEN');
     this.#tokenFile = options.authTokenFile ?? (options.authToken === undefined ? env('AUTH_TOKEN_FILE') : undefined);

@@ -15,8 +15,8 @@ internal sealed record Address(string Text, string Host, int Port)
 
     public static Address Parse(string text)
     {
-        const string Unix = "unix://";
-        if (text.StartsWith(Unix + "/", StringComparison.Ordinal) && text.Length > Unix.Length + 1) return new(text, text[Unix.Length..], 0);
+        var scheme = text.StartsWith("unix://", StringComparison.Ordinal) ? "unix://" : "unix:";
+        if (text.StartsWith(scheme + "/", StringComparison.Ordinal) && text.Length > scheme.Length + 1) return new(text, text[scheme.Length..], 0);
         var colon = text.LastIndexOf(':');
         if (colon > 0 && ushort.TryParse(text.AsSpan(colon + 1), NumberStyles.None, null, out var port) && port > 0
             && Uri.CheckHostName(text[..colon]) != UriHostNameType.Unknown && Uri.TryCreate($"http://{text}", UriKind.Absolute, out _))

@@ -25,7 +25,7 @@ from .errors import HoldfastError, InvalidArgumentError, UnavailableError
 T = TypeVar("T")
 
 _HOST_PORT = re.compile(r"([^\s/:]+|\[\S+\]):([0-9]{1,5})")
-_UNIX = re.compile("unix://(/.+)")
+_UNIX = re.compile("unix:(?://|(?!//))(/.+)")
 _TOKEN = re.compile("[!-~]+")
 _PRINTABLE = re.compile("[ -~]+")
 _LOOKUP_WAIT = 0.1  # for a name whose earlier addresses are known

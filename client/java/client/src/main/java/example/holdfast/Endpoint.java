@@ -19,7 +19,7 @@ import java.util.regex.Pattern;
 /** One of the client's addresses. The IP addresses of a host name, its peers, are separate candidates. Thread-safe. */
 final class Endpoint {
   private static final Pattern HOST_AND_PORT = Pattern.compile("(\\[[0-9a-fA-F:.]+]|[^:/\\[\\]\\s]+):([1-9]\\d{0,4})");
-  private static final String UNIX = "unix://";
+  private static final Pattern UNIX = Pattern.compile("unix:(?://|(?!//))(?=/.)");
   private static final int MAX_PEERS = 64;
 
   final String address;
@@ -30,7 +30,7 @@ final class Endpoint {
   Endpoint(String address) {
     Matcher parts = HOST_AND_PORT.matcher(address);
     boolean tcp = parts.matches() && Integer.parseInt(parts.group(2)) <= 65_535;
-    if (!tcp && !address.matches(UNIX + "/.+")) {
+    if (!tcp && !UNIX.matcher(address).lookingAt()) {
       throw new InvalidArgumentException("address '" + address + "' is neither HOST:PORT nor unix:///path");
     }
     this.address = address;
@@ -43,7 +43,7 @@ final class Endpoint {
   }
 
   Path socket() {
-    return Path.of(address.substring(UNIX.length()));
+    return Path.of(UNIX.matcher(address).replaceFirst(""));
   }
 
   /** As of the latest lookup. */
