@@ -24,4 +24,11 @@ void MaxHoldWarnings::OnNearMaxHold(const std::string& key, absl::Duration defau
                                 "; set LockOptions::max_hold for longer work"));
 }
 
+void MaxHoldWarnings::OnTooManyHolds() {
+  if (warned_of_count_.exchange(true)) return;
+  WarnInBackground(
+      "a session holds over 4,096 keys, so a broken connection or a daemon restart now loses all "
+      "its locks; spread them over several clients");
+}
+
 }  // namespace holdfast::client

@@ -8,6 +8,7 @@
 #include "client/cpp/request.h"
 #include "client/lib/convert.h"
 #include "client/lib/sessionless_hold.h"
+#include "src/base/limits.h"
 #include "src/base/status.h"
 
 namespace holdfast::client {
@@ -129,9 +130,15 @@ absl::StatusOr<std::shared_ptr<Claim>> SharedSession::RequestClaim(
   auto claim = std::make_shared<Claim>();
   claim->scoped = scoped;
   for (v1::Grant& grant : *grants) claim->shares.push_back(ShareOf(std::move(grant), request));
+  bool may_be_too_large = false;
   {
     const std::lock_guard lock(mutex_);
     Register(claim);
+    // Re-entries make more claims than holds, so only then is the session asked.
+    may_be_too_large = claims_.size() > limits::kMaxHoldsToResume;
+  }
+  if (may_be_too_large && session_->HoldCount() > limits::kMaxHoldsToResume) {
+    warnings_->OnTooManyHolds();
   }
   // Also catches a loss whose event came before the claim was registered.
   absl::Status status = Check(*claim);

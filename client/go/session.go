@@ -339,6 +339,9 @@ func (s *session) grantLocked(c *call, reply *pb.SessionReply, now time.Duration
 		return err
 	}
 	granted := s.holds.grant(c, grants, s.opened, now)
+	if len(s.holds.byID) > maxResumed {
+		s.log.tooManyHolds()
+	}
 	if c.finished {
 		s.releaseLocked(granted, now) // the grant crossed the cancel
 		return nil

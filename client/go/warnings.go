@@ -70,6 +70,10 @@ func (w *warnings) unconfirmedRelease(key string, background bool) {
 	w.warn("holdfast: no daemon has confirmed the "+what+", so the key may stay locked until its lease ends", "key", key)
 }
 
+func (w *warnings) tooManyHolds() {
+	w.once("holdfast: a session holds over 4,096 keys, so a broken connection or a daemon restart now loses all its locks; spread them over several clients")
+}
+
 func (w *warnings) indirect() {
 	w.once("holdfast: NoTTL keeps locks through a long stall only on a direct connection, and this one is not direct")
 }

@@ -148,6 +148,11 @@ bool Session::IsExpired(const std::string& hold_id) {
   });
 }
 
+size_t Session::HoldCount() {
+  return driver_->Read(
+      [](SessionMachine& machine, BootTime now) { return machine.holds().KnownCount(now); });
+}
+
 bool Session::IsMoving() {
   return driver_->Read([](SessionMachine& machine, BootTime) { return machine.moving(); });
 }

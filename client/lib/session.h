@@ -167,6 +167,8 @@ class Session {
   std::optional<Loss> LossOf(const std::string& hold_id);
   // Whether the hold is past its own validity or its session is over. A hold can be lost earlier.
   bool IsExpired(const std::string& hold_id);
+  // How many holds a resume would list.
+  size_t HoldCount();
   // Whether the session is between two daemons.
   bool IsMoving();
   // Whether the daemon is connected, and would take this process's exit for a break.

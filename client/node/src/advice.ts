@@ -19,6 +19,10 @@ export class Advice {
     this.#once('indirect', `ttlMs: 0 keeps keys through a long stall only on a direct connection, and the session at ${address} has none`);
   }
 
+  tooManyHolds(): void {
+    this.#once('holds', 'a session holds over 4,096 keys, so a broken connection or a daemon restart now loses all its locks; spread them over several clients');
+  }
+
   #once(kind: string, message: string): void {
     if (!this.#given.has(kind)) warn(message);
     this.#given.add(kind);

@@ -164,6 +164,7 @@ export class Session implements LockSession {
 
   track(hold: Hold): void {
     this.holds.add(hold);
+    if (this.holds.size > wire.MAX_RESUMED) this.advice.tooManyHolds();
     this.#wakeBy(Math.min(hold.validity.until, this.#heartbeats.dueFor(hold.firstLeaseMs)));
   }
 

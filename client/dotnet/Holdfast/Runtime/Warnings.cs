@@ -38,6 +38,9 @@ internal sealed class Warnings(Action<string, Exception?>? handler)
     public void NotDirect() =>
         Once(nameof(NotDirect), "a session without a TTL outlasts a long stall only on a direct connection, and this one is not direct");
 
+    public void TooManyHolds() =>
+        Once(nameof(TooManyHolds), "a session holds over 4,096 keys, so a broken connection or a daemon restart now loses all its locks; spread them over several clients");
+
     private void Once(string kind, string message)
     {
         if (_given.TryAdd(kind, true)) Warn(message);

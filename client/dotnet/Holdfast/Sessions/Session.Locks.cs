@@ -133,6 +133,7 @@ internal sealed partial class Session
             var validity = (holds[i] = _holds.Add(grants[i], call.Request, _opened!, call.Sent, now)).Validity;
             if (Clock.Min(validity.Until, _lastPing + validity.FirstLease / 3) < _nextTick) _transport.WakeTimer();
         }
+        if (!FitsResume) _log.TooManyHolds();
         var claim = new Claim(call.Request, holds, _log);
         // The grant crossed a cancel, or is a re-entry, to which the parent's owner gives no right.
         if (call.Finished || (call.Parent is not null && grants.Exists(grant => grant.HoldCount > 1)))

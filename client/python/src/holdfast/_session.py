@@ -471,6 +471,8 @@ class Session:
         if isinstance(grants, HoldfastError):
             return grants
         self.attach(call.claim, self.holds.grant(call.request, grants, call.sent, now))
+        if len(self.holds.by_id) > MAX_RESUMED:
+            self._warnings.too_many_holds()
         reentered = [grant.key for grant in grants if grant.hold_count > 1 and grant.key in call.borrowed]
         if call.finished or reentered:  # the grant crossed the cancel, or would admit a second holder
             self.release(call.claim, undo=True)

@@ -23,6 +23,13 @@ class Warnings:
     def indirect(self) -> None:
         self._once("indirect", "ttl=0 keeps locks through a long stall only on a direct connection, and this is none")
 
+    def too_many_holds(self) -> None:
+        self._once(
+            "holds",
+            "a session holds over 4,096 keys, so a broken connection or a daemon restart now loses all its locks; "
+            "spread them over several clients",
+        )
+
     def stale_reentry(self, key: str, site: str) -> None:
         self._once(
             "reentry",

@@ -527,6 +527,9 @@ final class ClientSession {
 
   /** Plans the ticks that a new grant needs. */
   synchronized void onGranted(Hold hold, long now) {
+    if (holds.all().size() > MAX_RESUMED_HOLDS) {
+      warnings().tooManyHolds();
+    }
     tickBy(Math.min(hold.validity.until(), lastPing + hold.validity.firstLease() / 3), now);
   }
 

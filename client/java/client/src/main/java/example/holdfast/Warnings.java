@@ -23,6 +23,11 @@ final class Warnings {
     once("A TTL of zero keeps keys through a long stall only on a direct connection, and this one is not direct.");
   }
 
+  void tooManyHolds() {
+    once("A session holds over 4,096 keys, so a broken connection or a daemon restart now loses all its locks. "
+        + "Spread them over several clients.");
+  }
+
   void openTransaction(String key) {
     once("Lock '%s' was released inside an open transaction, so its next holder can read the data from before the "
         + "commit. Acquire it outside the transaction, or use acquireForTransaction.", key);
