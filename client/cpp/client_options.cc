@@ -40,6 +40,9 @@ absl::Status CheckOptions(const ClientOptions& options) {
     return absl::InvalidArgumentError(
         "connect_timeout must be positive, and ttl and reconnect_grace not negative");
   }
+  if (options.max_hold && options.max_hold->count() < 0) {
+    return absl::InvalidArgumentError("max_hold must not be negative");
+  }
   if (options.reconnect_grace.count() > 0 &&
       (options.release_on_disconnect || options.ttl.count() == 0)) {
     return absl::InvalidArgumentError(

@@ -71,7 +71,9 @@ absl::StatusOr<v1::AcquireAllRequest> MakeRequest(const ClientOptions& client,
   if (options.fifo) request.set_ordering(v1::ORDERING_FIFO);
   const auto message = [](auto span) { return ToMessage(absl::FromChrono(span)); };
   if (options.lease) *request.mutable_lease() = message(*options.lease);
-  if (options.max_hold) *request.mutable_max_hold() = message(*options.max_hold);
+  if (const auto& max_hold = options.max_hold ? options.max_hold : client.max_hold) {
+    *request.mutable_max_hold() = message(*max_hold);
+  }
   if (options.min_hold) *request.mutable_min_hold() = message(*options.min_hold);
   if (options.heartbeat) *request.mutable_feed() = message(*options.heartbeat);
   return request;

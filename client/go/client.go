@@ -183,7 +183,7 @@ func (c *Client) WithLock(ctx context.Context, key string, work func(context.Con
 }
 
 func (c *Client) acquire(ctx context.Context, keys []string, options []Option) (*Lock, error) {
-	r, err := newRequest(ctx, c.config.Namespace, keys, options)
+	r, err := newRequest(ctx, c.config.Namespace, keys, c.config.withDefaults(options))
 	if err != nil {
 		return nil, err
 	}

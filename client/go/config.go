@@ -19,6 +19,9 @@ import (
 // reaches their max hold. It excludes [Config.ReconnectGrace].
 const NoTTL time.Duration = -1
 
+// NoMaxHold as [Config.MaxHold] lets locks last without limit.
+const NoMaxHold time.Duration = -1
+
 const defaultTTL = 10 * time.Second
 
 // Config configures a [Client]. An empty field takes the environment variable or default shown.
@@ -65,6 +68,9 @@ type Config struct {
 
 	// Logger receives warnings about lost locks and broken connections. The default is [slog.Default].
 	Logger *slog.Logger
+
+	// MaxHold is the default of [WithMaxHold], or [NoMaxHold]. The default is the daemon's, 3 minutes.
+	MaxHold time.Duration
 }
 
 func (c Config) resolve(getenv func(string) string) (Config, error) {
@@ -94,11 +100,22 @@ func (c Config) resolve(getenv func(string) string) (Config, error) {
 	if min(c.finiteTTL(), c.ReconnectGrace, c.ConnectTimeout) < 0 {
 		return c, fmt.Errorf("%w: TTL, ReconnectGrace and ConnectTimeout must not be negative", ErrInvalidArgument)
 	}
+	if c.MaxHold < NoMaxHold {
+		return c, fmt.Errorf("%w: MaxHold must not be negative", ErrInvalidArgument)
+	}
 	if c.ReconnectGrace > 0 && (c.ReleaseOnDisconnect || c.TTL == NoTTL) {
 		return c, fmt.Errorf("%w: ReconnectGrace excludes ReleaseOnDisconnect and NoTTL", ErrInvalidArgument)
 	}
 	return c, cmp.Or(checkSessionTime("TTL", c.finiteTTL()), checkSessionTime("ReconnectGrace", c.ReconnectGrace),
 		checkText("namespace", c.Namespace, 64), checkText("name", c.Name, 128))
+}
+
+// withDefaults puts the client's defaults before the options of a lock.
+func (c Config) withDefaults(options []Option) []Option {
+	if c.MaxHold == 0 {
+		return options
+	}
+	return append([]Option{WithMaxHold(max(c.MaxHold, 0))}, options...)
 }
 
 // finiteTTL returns the TTL, or the default in place of NoTTL.

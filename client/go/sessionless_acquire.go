@@ -25,7 +25,7 @@ var errGrantExpired = fmt.Errorf("%w: the grant expired before it arrived", ErrU
 // for its max hold. [WithOwner], [WithMinHold], [WithHeartbeat] and [WithReconnectGrace] are errors.
 // Waiting for a lock that ctx holds is [ErrSelfWait].
 func (c *Client) AcquireSessionless(ctx context.Context, key string, options ...Option) (*SessionlessLock, error) {
-	r, err := newRequest(ctx, c.config.Namespace, []string{key}, options)
+	r, err := newRequest(ctx, c.config.Namespace, []string{key}, c.config.withDefaults(options))
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ export const CLIENT_OPTIONS: Names<ClientOptions> = {
   ttlMs: ['sessionTtl'],
   reconnectGraceMs: ['grace'],
   releaseOnDisconnect: [],
+  maxHoldMs: [],
   connectTimeoutMs: ['timeout'],
   backgroundRelease: ['asyncRelease'],
   tls: ['tlsCa', 'tlsCert', 'tlsKey', 'tlsServerName', 'tlsConfig', 'ca', 'cert', 'key', 'serverName'],
@@ -86,8 +87,8 @@ export function checkOptions(options: unknown, known: Record<string, readonly st
   for (const [name, value] of Object.entries(options as object)) {
     if (value === undefined || Object.hasOwn(known, name)) continue;
     const unknown = `unknown option ${JSON.stringify(name)}`;
-    expect(!Object.hasOwn(CLIENT_OPTIONS, name), `${unknown}: it is an option of new Client()`);
     expect(!Object.hasOwn(LOCK_OPTIONS, name), `${unknown}: it is an option of acquire()`);
+    expect(!Object.hasOwn(CLIENT_OPTIONS, name), `${unknown}: it is an option of new Client()`);
     const meant = nearMiss(name, known);
     expect(!meant, `${unknown}: did you mean "${meant}"?`);
     warnOnce(`${unknown} is ignored`);

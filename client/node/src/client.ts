@@ -16,7 +16,7 @@ import {checkSelfWait, Locker, SELF_WAIT_MS, unlessBusy} from './locker';
 import {type Leader, Observer} from './observer';
 import type {ClientOptions, Keys, LeadOptions, LockOptions, SessionlessOptions} from './options';
 import {BackgroundReleases} from './releases';
-import {acquireCommand} from './request';
+import {acquireCommand, type Defaults} from './request';
 import {Semaphore} from './semaphore';
 import {parse} from './serialized';
 import {acquireSessionless, SessionlessLock} from './sessionless';
@@ -28,7 +28,7 @@ import {INSPECT, keysOf} from './wire';
 /** See the interface in api.ts. */
 export class Client implements ClientInterface {
   readonly #connector: Connector;
-  readonly #namespace: string;
+  readonly #defaults: Defaults;
   readonly #locker: Locker;
   readonly #releases: BackgroundReleases;
   readonly #channel: Channel;
@@ -42,11 +42,14 @@ export class Client implements ClientInterface {
   constructor(options: ClientOptions = {}) {
     checkOptions(options, CLIENT_OPTIONS);
     this.#connector = new Connector(options);
-    this.#namespace = checkText('namespace', options.namespace ?? env('NAMESPACE') ?? '', 64);
+    this.#defaults = {
+      namespace: checkText('namespace', options.namespace ?? env('NAMESPACE') ?? '', 64),
+      maxHoldMs: options.maxHoldMs === undefined ? undefined : checkNumber('maxHoldMs', options.maxHoldMs, 0, Infinity),
+    };
     expect(typeof (options.backgroundRelease ?? false) === 'boolean', 'backgroundRelease must be a boolean');
     this.#releases = new BackgroundReleases(options.backgroundRelease ?? false);
     const session = sessionOptions(options);
-    this.#locker = new Locker(this.#connector, this.#namespace, session, this.#releases, this.#closing.signal);
+    this.#locker = new Locker(this.#connector, this.#defaults, session, this.#releases, this.#closing.signal);
     this.#channel = new Channel(this.#connector, session.name);
     this.#loops = new LeaderLoops(this.#locker);
     setMaxListeners(Number.MAX_SAFE_INTEGER, this.#closing.signal);
@@ -100,7 +103,7 @@ export class Client implements ClientInterface {
 
   async inspect(key: string, options: {signal?: AbortSignal} = {}): Promise<KeyState> {
     checkOptions(options, SIGNAL_OPTIONS);
-    const unary = new Unary(INSPECT, {namespace: this.#namespace, key: checkText('key', key, 512)});
+    const unary = new Unary(INSPECT, {namespace: this.#defaults.namespace, key: checkText('key', key, 512)});
     return keyState(key, await this.#afterReleases(key, options.signal, (signal) => this.#channel.call(unary, signal)));
   }
 
@@ -108,7 +111,7 @@ export class Client implements ClientInterface {
     checkOptions(options, SESSIONLESS_OPTIONS);
     expect(typeof (options.independent ?? false) === 'boolean', 'independent must be a boolean');
     const waitMs = checkNumber('waitMs', options.waitMs ?? Infinity, 0, Infinity);
-    const [request] = keysOf(acquireCommand(this.#namespace, [key], options, 0));
+    const [request] = keysOf(acquireCommand(this.#defaults, [key], options, 0));
     const scopes = options.independent || !waitMs ? [] : enclosing().filter(({client}) => client === this.#locker);
     for (;;) {
       const suspect = waitMs === Infinity && blockedKey(scopes, [key], options) !== undefined;
@@ -143,7 +146,7 @@ export class Client implements ClientInterface {
     this.#observers.add(controller);
     try {
       await settledOrAborted(this.#releases.of([election]), controller.signal);
-      yield* new Observer(this.#connector, this.#namespace, checkText('election', election, 512), controller.signal).leaders();
+      yield* new Observer(this.#connector, this.#defaults.namespace, checkText('election', election, 512), controller.signal).leaders();
     } finally {
       signal?.removeEventListener('abort', abort);
       this.#observers.delete(controller);

@@ -11,7 +11,7 @@ import {Lock as Handle, type Request} from './lock';
 import {acquire, giveUp, ownerHoldsKey, reenter} from './operations';
 import type {LockOptions} from './options';
 import type {BackgroundReleases} from './releases';
-import {acquireCommand} from './request';
+import {acquireCommand, type Defaults} from './request';
 import {Session} from './session';
 import type {SessionOptions} from './settings';
 import {settledOrAborted, withAnySignal} from './signals';
@@ -28,7 +28,7 @@ export class Locker {
 
   constructor(
     private readonly connector: Connector,
-    private readonly namespace: string,
+    private readonly defaults: Defaults,
     private readonly options: SessionOptions,
     private readonly releases: BackgroundReleases,
     private readonly closing: AbortSignal,
@@ -80,7 +80,7 @@ export class Locker {
       const reader = scopes.length > 0 && waitMs > 0 ? enclosingReader(scopes, keys, options) : undefined;
       const joins = reader !== undefined && refused;
       const probes = reader !== undefined && !refused;
-      const command = acquireCommand(this.namespace, keys, options, probes ? 0 : suspect ? SELF_WAIT_MS : remaining);
+      const command = acquireCommand(this.defaults, keys, options, probes ? 0 : suspect ? SELF_WAIT_MS : remaining);
       const terms = termsOf(command);
       if (joins && terms) terms.owner = reader;
       if (this.#closed) throw this.#closed;

@@ -33,6 +33,8 @@ export interface ClientOptions {
    * Another owner can then start before this one has stopped. Default: false.
    */
   releaseOnDisconnect?: boolean;
+  /** The default of a lock's `maxHoldMs`; 0 means no limit. Default: the daemon's, 3 minutes. */
+  maxHoldMs?: number;
   /** Default: 5 s. */
   connectTimeoutMs?: number;
   /**
@@ -59,7 +61,7 @@ export interface LockOptions {
   limit?: number;
   /** How long the store keeps the lock if renewal stops. Default: 30 s. */
   leaseMs?: number;
-  /** The lock is lost after this time; 0 means no limit. Default: the daemon's, 3 minutes. */
+  /** The lock is lost after this time; 0 means no limit. Default: the client's. */
   maxHoldMs?: number;
   /** The key stays taken this long after the grant, even if it is released earlier. */
   minHoldMs?: number;

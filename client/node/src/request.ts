@@ -16,12 +16,19 @@ function choice(name: string, value: string, values: Record<string, number>): nu
   throw new InvalidArgumentError(`${name} must be one of ${Object.keys(values).join(', ')}`);
 }
 
-export function acquireCommand(namespace: string, keys: readonly string[], options: LockOptions, waitMs: number): Command {
+/** What a client adds to each of its acquires. */
+export interface Defaults {
+  readonly namespace: string;
+  readonly maxHoldMs?: number;
+}
+
+export function acquireCommand(defaults: Defaults, keys: readonly string[], options: LockOptions, waitMs: number): Command {
   checkNumber('the key count', keys.length, 1, 16);
   expect(Number.isInteger(options.limit) || options.limit === undefined, 'limit must be an integer');
   expect((options.mode === 'permit') === (options.limit !== undefined), "limit and mode 'permit' need each other: use client.semaphore(key, permits)");
+  const {maxHoldMs = defaults.maxHoldMs} = options;
   const acquire = {
-    namespace,
+    namespace: defaults.namespace,
     key: checkText('key', keys[0], 512),
     mode: choice('mode', options.mode ?? 'exclusive', MODES),
     limit: options.limit === undefined ? undefined : checkNumber('limit', options.limit, 1, 1000),
@@ -30,7 +37,7 @@ export function acquireCommand(namespace: string, keys: readonly string[], optio
     note: options.note === undefined ? undefined : checkText('note', options.note, 1024),
     wait: toDuration(Math.min(Math.max(waitMs, 0), MAX_WAIT_MS)),
     lease: duration('leaseMs', options.leaseMs),
-    maxHold: duration('maxHoldMs', options.maxHoldMs === Infinity ? 0 : options.maxHoldMs),
+    maxHold: duration('maxHoldMs', maxHoldMs === Infinity ? 0 : maxHoldMs),
     minHold: duration('minHoldMs', options.minHoldMs),
     feed: duration('heartbeatMs', options.heartbeatMs),
     traceparent: traceparent(),

@@ -60,7 +60,7 @@ test('an acquire carries the active span', (t) => {
   const span = {traceId: 'a'.repeat(32), spanId: 'b'.repeat(16), traceFlags: 1};
   otel.context.setGlobalContextManager({active: () => otel.trace.setSpanContext(otel.ROOT_CONTEXT, span), disable() {}});
   t.after(() => otel.context.disable());
-  assert.equal(acquireCommand('', ['k'], {}, 0).acquire.traceparent, `00-${span.traceId}-${span.spanId}-01`);
+  assert.equal(acquireCommand({namespace: ''}, ['k'], {}, 0).acquire.traceparent, `00-${span.traceId}-${span.spanId}-01`);
 });
 
 test('an unknown enum value is tolerated', () => assert.equal(lossReason(999), 'UNSPECIFIED'));

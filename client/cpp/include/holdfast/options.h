@@ -54,6 +54,8 @@ struct ClientOptions {
   // once. After a connection reset, the next holder can start before this one has stopped. It
   // excludes a reconnect grace.
   bool release_on_disconnect = false;
+  // The default of LockOptions::max_hold. Zero: no limit. Unset: the daemon's, 3 minutes.
+  std::optional<std::chrono::milliseconds> max_hold{};
 };
 
 struct LockOptions {

@@ -34,6 +34,7 @@ class ClientOptions(TypedDict, total=False):
     #: A release checks the lock's validity and returns, without waiting for the daemon. This client's later calls
     #: follow it, but another process can find the key busy for one more round trip. Default: off.
     background_release: bool
+    max_hold: Seconds  #: The default of a lock's `max_hold`; 0: no limit. Default: the daemon's, 3 minutes.
     #: The default of a lock's `reentrant`. With False, a nested acquire waits unless it names the owner. Default: True.
     reentrant: bool
     tls_ca: File  #: Enables TLS for TCP addresses and verifies the daemon. HOLDFAST_TLS_CA.
@@ -81,6 +82,8 @@ class Config:
             raise InvalidArgumentError("connect_timeout must be positive")
         self.background_release = check_flag("background_release", options.get("background_release"))
         self.lock_defaults = LockOptions(reentrant=check_flag("reentrant", options.get("reentrant", True)))
+        if (max_hold := options.get("max_hold")) is not None:
+            self.lock_defaults["max_hold"] = check_seconds("max_hold", max_hold)
         self.tls_ca, self.tls_cert, self.tls_key = (
             check_path(name, _setting(options, name, env(name.upper()))) for name in ("tls_ca", "tls_cert", "tls_key")
         )

@@ -208,7 +208,8 @@ class SessionlessHandle:
         check_names(options, SessionlessOptions.__annotations__, "wait")
         if not isinstance(key, str):
             raise InvalidArgumentError("a sessionless lock has one key, which must be a str")
-        request = Request(self._client._dialer.config.namespace, key, wait, cast(LockOptions, options))
+        config = self._client._dialer.config
+        request = Request(config.namespace, key, wait, {**config.lock_defaults, **cast(LockOptions, options)})
         broker = self._client._broker()
         self._client._check_not_leading(request)
         acquire = _Acquire(broker, request)
@@ -216,7 +217,7 @@ class SessionlessHandle:
         grant = yield from acquire.job.perform(broker)
         self._name = HoldName(grant.fencing_token, grant.namespace, grant.key, grant.owner, grant.hold_id)
         self._extend(acquire.unary.sent, grant)
-        if "max_hold" not in options and (max_hold := seconds(grant.max_hold_remaining)):
+        if not request.message.HasField("max_hold") and (max_hold := seconds(grant.max_hold_remaining)):
             self._warn_at = self._max_hold_end - max_hold / 5
             if (lease := seconds(request.message.lease)) > max_hold + seconds(grant.safety_margin):
                 broker.warnings.long_lease(key, lease, max_hold)

@@ -27,6 +27,7 @@ public final class ClientBuilder {
   private boolean releaseOnDisconnect;
   private Duration connectTimeout = Duration.ofSeconds(5);
   private boolean backgroundRelease;
+  private Duration maxHold; // null if unset
   private CredentialSource tlsCa;
   private CredentialSource tlsCert;
   private CredentialSource tlsKey;
@@ -112,6 +113,12 @@ public final class ClientBuilder {
     return this;
   }
 
+  /** The default of {@link LockOptions#withMaxHold}. Zero means no limit. The default is the daemon's, 3 minutes. */
+  public ClientBuilder maxHold(Duration maxHold) {
+    this.maxHold = Objects.requireNonNull(maxHold, "maxHold");
+    return this;
+  }
+
   /** A PEM file that enables TLS for TCP addresses and verifies the daemon. HOLDFAST_TLS_CA. */
   public ClientBuilder tlsCa(Path ca) {
     return tlsCaFrom(file(ca));
@@ -185,6 +192,7 @@ public final class ClientBuilder {
         grace,
         releaseOnDisconnect || Duration.ZERO.equals(reconnectGrace),
         Wire.checkDuration("connect timeout", connectTimeout),
+        maxHold == null ? LockOptions.defaults() : LockOptions.defaults().withMaxHold(maxHold),
         new Credentials(tlsCa, tlsCert, tlsKey, tlsServerName, token, tokenFile),
         CALLBACKS,
         releases,

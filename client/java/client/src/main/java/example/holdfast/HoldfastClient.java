@@ -233,7 +233,7 @@ public class HoldfastClient implements AutoCloseable {
     Objects.requireNonNull(work, "work");
     Objects.requireNonNull(election, "election");
     LockOptions options = candidacy(value);
-    LockRequest request = LockRequest.of(dialer.settings.namespace(), List.of(election), options, true);
+    LockRequest request = dialer.settings.request(List.of(election), options, true);
     ThreadLocks own = threadLocks.get();
     own.checkNotLeading(request.keys(), options);
     return new LeaderLoop<>(sessions, turns, request, own.asTermWork(threadLocks, work)).run();
@@ -367,7 +367,7 @@ public class HoldfastClient implements AutoCloseable {
     if (!options.reentrant && !options.template.getOwner().isEmpty()) {
       throw new InvalidArgumentException("withOwner reenters a lock, so it cannot be combined with withoutReentry");
     }
-    return sessions.acquire(LockRequest.of(dialer.settings.namespace(), keys, options, scoped), options);
+    return sessions.acquire(dialer.settings.request(keys, options, scoped), options);
   }
 
   private HeldLock await(List<String> keys, LockOptions options, boolean scoped) throws InterruptedException {

@@ -33,7 +33,7 @@ public final class LockOptions {
     this.reconnectGrace = reconnectGrace;
   }
 
-  /** An exclusive lock with an unlimited wait, and the daemon's lease (30 s) and max hold (3 minutes). */
+  /** An exclusive lock with an unlimited wait, the daemon's lease (30 s) and the client's max hold (3 minutes). */
   public static LockOptions defaults() {
     return DEFAULTS;
   }
@@ -110,6 +110,13 @@ public final class LockOptions {
   /** Sets the W3C trace context. The default is the current OpenTelemetry span, if there is one. */
   public LockOptions withTraceparent(String traceparent) {
     return with(template.toBuilder().setTraceparent(Wire.checkText("traceparent", traceparent, 256)));
+  }
+
+  /** Takes what is not set from a client's defaults. */
+  LockOptions orElse(LockOptions defaults) {
+    return template.hasMaxHold() || !defaults.template.hasMaxHold()
+        ? this
+        : with(template.toBuilder().setMaxHold(defaults.template.getMaxHold()));
   }
 
   /** Call it last: the other methods do not keep {@link #borrowedKeys}. */

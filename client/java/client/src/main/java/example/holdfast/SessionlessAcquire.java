@@ -32,7 +32,7 @@ final class SessionlessAcquire {
           "withOwner, withMinHold, withHeartbeat and withReconnectGrace do not apply to a sessionless lock");
     }
     this.unary = unary;
-    request = LockRequest.of(unary.dialer.settings.namespace(), List.of(LockRequest.checkKey(key)), options, false);
+    request = unary.dialer.settings.request(List.of(LockRequest.checkKey(key)), options, false);
     wait = options.waitNanos;
   }
 

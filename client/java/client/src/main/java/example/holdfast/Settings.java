@@ -15,6 +15,7 @@ record Settings(
     long reconnectGrace,
     boolean releaseOnDisconnect,
     long connectTimeout,
+    LockOptions lockDefaults,
     Credentials credentials,
     Executor executor,
     BackgroundReleases releases,
@@ -22,8 +23,13 @@ record Settings(
   static final long DEFAULT_TTL = TimeUnit.SECONDS.toNanos(10);
 
   Settings withReconnectGrace(long grace) {
-    return new Settings(addresses, namespace, name, ttl, grace, releaseOnDisconnect, connectTimeout, credentials,
-        executor, releases, warnings);
+    return new Settings(addresses, namespace, name, ttl, grace, releaseOnDisconnect, connectTimeout, lockDefaults,
+        credentials, executor, releases, warnings);
+  }
+
+  /** Validates a request of this client. */
+  LockRequest request(List<String> keys, LockOptions options, boolean scoped) {
+    return LockRequest.of(namespace, keys, options.orElse(lockDefaults), scoped);
   }
 
   /** For the intervals that follow from the TTL, which a client with TTL 0 needs too. */

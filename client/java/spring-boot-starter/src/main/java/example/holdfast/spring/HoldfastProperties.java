@@ -31,6 +31,7 @@ import org.springframework.util.StringUtils;
  * @param connectTimeout How long to try to reach a daemon.
  * @param backgroundRelease Whether a release returns without waiting for the daemon.
  * @param releaseOnDisconnect Whether a broken connection releases the locks at once.
+ * @param maxHold Time after which a lock that sets none is lost. Zero means never. The default is the daemon's.
  */
 @ConfigurationProperties(prefix = "holdfast", ignoreUnknownFields = false)
 public record HoldfastProperties(
@@ -45,7 +46,8 @@ public record HoldfastProperties(
     @DefaultValue Tls tls,
     @DefaultValue Auth auth,
     @DefaultValue Registry lockRegistry,
-    @DefaultValue("false") boolean releaseOnDisconnect) {
+    @DefaultValue("false") boolean releaseOnDisconnect,
+    Duration maxHold) {
 
   /** Checks here what the client would reject without naming the property. */
   @ConstructorBinding
@@ -59,6 +61,17 @@ public record HoldfastProperties(
     if (connectTimeout.compareTo(Duration.ZERO) <= 0) {
       throw new InvalidArgumentException("holdfast.connect-timeout must be positive");
     }
+    if (maxHold != null) {
+      checkMaxHold("holdfast.max-hold", maxHold);
+    }
+  }
+
+  /** Without {@code maxHold}. */
+  public HoldfastProperties(boolean enabled, List<String> address, String namespace, String name, Duration ttl,
+      Duration reconnectGrace, Duration connectTimeout, boolean backgroundRelease, Tls tls, Auth auth,
+      Registry lockRegistry, boolean releaseOnDisconnect) {
+    this(enabled, address, namespace, name, ttl, reconnectGrace, connectTimeout, backgroundRelease, tls, auth,
+        lockRegistry, releaseOnDisconnect, null);
   }
 
   /** Without {@code releaseOnDisconnect}. */
@@ -110,12 +123,7 @@ public record HoldfastProperties(
       if (prefix.getBytes(StandardCharsets.UTF_8).length >= MAX_KEY_BYTES) {
         throw new InvalidArgumentException("holdfast.lock-registry.prefix must be shorter than a key's 512 bytes");
       }
-      boolean inRange = maxHold != null
-          && maxHold.compareTo(Duration.ofMillis(100)) >= 0
-          && maxHold.compareTo(Duration.ofDays(365)) <= 0;
-      if (!inRange && !Duration.ZERO.equals(maxHold)) {
-        throw new InvalidArgumentException("holdfast.lock-registry.max-hold must be zero, or from 100 ms to 365 days");
-      }
+      checkMaxHold("holdfast.lock-registry.max-hold", maxHold);
       checkSessionTime("holdfast.lock-registry.reconnect-grace", reconnectGrace);
     }
   }
@@ -126,6 +134,7 @@ public record HoldfastProperties(
     }
     text(namespace).ifPresent(builder::namespace);
     text(name).ifPresent(builder::name);
+    Optional.ofNullable(maxHold).ifPresent(builder::maxHold);
     builder.ttl(ttl).connectTimeout(connectTimeout);
     builder.backgroundRelease(backgroundRelease).releaseOnDisconnect(releaseOnDisconnect);
     // The record has zero for an unset grace too, which the builder treats differently.
@@ -158,6 +167,15 @@ public record HoldfastProperties(
       }
       return resource::getInputStream;
     });
+  }
+
+  private static void checkMaxHold(String property, Duration maxHold) {
+    boolean inRange = maxHold != null
+        && maxHold.compareTo(Duration.ofMillis(100)) >= 0
+        && maxHold.compareTo(Duration.ofDays(365)) <= 0;
+    if (!inRange && !Duration.ZERO.equals(maxHold)) {
+      throw new InvalidArgumentException(property + " must be zero, or from 100 ms to 365 days");
+    }
   }
 
   private static boolean isSessionTime(Duration time) {
