@@ -116,6 +116,7 @@ absl::Status SessionPool::Open(SharedSession& session, size_t turn) const {
   options.release_on_disconnect = options_.release_on_disconnect;
   options.reconnect_grace = absl::FromChrono(options_.reconnect_grace);
   options.away_timeout = absl::FromChrono(options_.connect_timeout);
+  options.failover_time = absl::Seconds(1);
   dialer_.Route(turn, options);
   return session.Open(*std::move(channel), std::move(options));
 }

@@ -26,6 +26,7 @@ const maxUnansweredPings = 1024
 const (
 	closeTimeout = time.Second     // for the daemon to confirm `close`
 	moveTimeout  = 2 * time.Second // for a closing session to leave an impaired daemon
+	failoverTime = time.Second     // for an acquire to reach another daemon, if an outage shows only after its connect timeout
 )
 
 var (
@@ -56,6 +57,7 @@ type session struct {
 	validFor    time.Duration // from the last pong
 	nextTick    time.Duration
 	stalled     time.Duration // the sum of the ticks' delays
+	lastServed  time.Duration // the uptime of the last tick at which a daemon could run commands
 	blocks      int           // running WithLock functions
 
 	streamState
@@ -442,7 +444,10 @@ func (s *session) tick() time.Duration {
 			breakEnd = now
 		}
 	}
-	s.calls.expire(now, breakEnd, s.opened != nil && (s.leaving || s.awaitsDaemon()), s.log)
+	if s.opened == nil || !s.leaving && !s.awaitsDaemon() {
+		s.lastServed = now - s.stalled
+	}
+	s.calls.expire(now, breakEnd, now-s.stalled > s.lastServed+failoverTime, s.log)
 	s.endIfDoneLocked(now)
 	if s.expiredAt == 0 {
 		s.nextTick = min(s.nextTick, nextExpiry, s.validity.Until())

@@ -117,6 +117,9 @@ struct SessionOptions {
   // and how long Close does in order to release. Unset: 1 s for Close, and for an acquire without
   // a reconnect grace; `patience` limits the rest.
   std::optional<absl::Duration> away_timeout;
+  // An acquire waits at least this long after its daemon is found silent or gone. Silence can show
+  // only after the away timeout.
+  absl::Duration failover_time = absl::ZeroDuration();
 };
 
 class SessionDriver;

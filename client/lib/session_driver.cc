@@ -46,6 +46,7 @@ SessionMachine::Options MachineOptions(const SessionOptions& options) {
           .reconnect_grace = options.reconnect_grace,
           .release_on_disconnect = options.release_on_disconnect,
           .away_timeout = options.away_timeout,
+          .failover_time = options.failover_time,
           .command_id_prefix = options.reconnect ? RandomPrefix() : ""};
 }
 

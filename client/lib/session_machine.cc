@@ -150,7 +150,7 @@ absl::Status SessionMachine::WhyFutile(const v1::SessionCommand& command, BootTi
   if (IsAcquire(command) && holds_->session_over()) {
     return absl::UnavailableError("the session ended while the command was waiting");
   }
-  if (!moving()) return absl::OkStatus();
+  if (!moving() || (IsAcquire(command) && now < failover_end_)) return absl::OkStatus();
   const absl::Duration away_timeout = options_.away_timeout.value_or(
       IsAcquire(command) && !has_grace() ? kQuickResume : absl::InfiniteDuration());
   if (now - begun < std::max(WaitOf(command), away_timeout)) return absl::OkStatus();
@@ -564,6 +564,7 @@ void SessionMachine::SwitchTo(StreamId probe, BootTime now) {
 
 bool SessionMachine::BecomeAway(BootTime now) {
   const bool was_connected = connected();
+  if (was_connected) failover_end_ = now + options_.failover_time;
   state_ = State::kAway;
   holds_->Advance(now);
   if (was_connected && !stream_.silent && !holds_->session_over() && !IsIdle(now)) {
@@ -632,6 +633,7 @@ void SessionMachine::Tick(BootTime now) {
   if (connected() && !stream_.silent && !holds_->session_over() && CanResume(now) &&
       SilentAt(now, kMinReportedSilence) <= now) {
     stream_.silent = true;
+    failover_end_ = now + options_.failover_time;
     if (!IsIdle(now)) Notify(EventKind::kAway, holds_->FirstToEnd(), holds_->NextDeadline() - now);
   }
   // Otherwise the stream stays, because it still delivers `lost_ack` and `close`.

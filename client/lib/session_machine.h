@@ -44,6 +44,7 @@ class SessionMachine {
     absl::Duration reconnect_grace;
     bool release_on_disconnect = false;
     std::optional<absl::Duration> away_timeout;
+    absl::Duration failover_time = absl::ZeroDuration();
     // Begins each command_id, and must differ from that of every other session. Empty: the driver
     // cannot start further streams, so the session ends with its first.
     std::string command_id_prefix;
@@ -217,6 +218,7 @@ class SessionMachine {
   std::optional<HoldBook> holds_;  // from the first `opened` on
   v1::SessionOpened opened_;
   BootTime first_opened_;
+  BootTime failover_end_;  // after its last open stream fell silent or ended
   Terms terms_;
   Stream stream_;
   State state_ = State::kAway;

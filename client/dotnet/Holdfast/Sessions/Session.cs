@@ -42,6 +42,9 @@ internal sealed partial class Session
     private static readonly Error NoDaemon = Error.Unavailable("the connection ended or is silent, and no daemon has resumed the session");
     private static readonly TimeSpan CloseTimeout = TimeSpan.FromSeconds(1), QuickMove = TimeSpan.FromSeconds(2);
 
+    // For an acquire to reach another daemon, if an outage shows only after its connect timeout.
+    private static readonly TimeSpan FailoverTime = TimeSpan.FromSeconds(1);
+
     private readonly Settings _settings;
     private readonly TimeSpan _requestedTtl;
     private readonly Warnings _log;
@@ -54,7 +57,7 @@ internal sealed partial class Session
     private SessionValidity _validity = new(default, default, default, default);
     private Terms _terms;
     private TimeSpan _lastPing, _nextTick, _validFor = Clock.Never;
-    private TimeSpan _openedAt, _closingSince, _impairedAt, _closeSent; // on the active clock
+    private TimeSpan _openedAt, _closingSince, _impairedAt, _closeSent, _lastServed; // on the active clock
 
     private bool _unconfirmed; // the stream resumed the session, and no ping has been answered
     private bool _detached; // it has left its daemon in a way that allows a resume, whatever its terms
@@ -250,6 +253,7 @@ internal sealed partial class Session
 
     private void ExpireCalls(TimeSpan active)
     {
+        if (!Established || Serving) _lastServed = active;
         foreach (var call in _calls.Snapshot())
         {
             var age = active - call.Begun;
@@ -259,7 +263,7 @@ internal sealed partial class Session
             }
             else if (call is AcquireCall acquire)
             {
-                if (Established && !Serving && age > acquire.OutageLimit) _calls.Abandon(call, NoDaemon);
+                if (active > _lastServed + FailoverTime && age > acquire.OutageLimit) _calls.Abandon(call, NoDaemon);
                 else if (age > acquire.Wait + Settings.ResponseTimeout) _calls.Abandon(call, Error.NoResponse);
             }
             else if (call is HoldCall other && age > Settings.ResponseTimeout)

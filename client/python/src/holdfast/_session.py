@@ -35,6 +35,7 @@ _OWNER_HAS_KEY = ("UPGRADE_REFUSED", "MODE_MISMATCH", "LEASE_EXPIRED")
 CLOSE_TIMEOUT = 1  # for the daemon to confirm `close`
 _MISSED_STORE = ("STORE_UNREACHABLE", "STORE_REFUSED")  # a cluster refuses the keys of a shard that it cannot reach
 _MOVE_TIMEOUT = 2  # for a closing session to leave an impaired daemon
+_FAILOVER = 1  # for an acquire to reach another daemon, if an outage shows only after its connect timeout
 _MIN_TICK = 0.01  # a tick visits every hold and call
 
 
@@ -66,7 +67,7 @@ class Session:
         self._pings: dict[int, _Ping] = {}  # the unanswered ones, oldest first
         self._open_sent = self._last_ping = self._next_tick = 0.0
         self._valid_for = self._first_expiry = math.inf
-        self._close_overdue = math.inf  # on the uptime clock
+        self._close_overdue = self._offline_since = math.inf  # on the uptime clock
 
     @property
     def resumable(self) -> bool:
@@ -286,7 +287,9 @@ class Session:
             self._continue_closing(now, self._close_by)
         if self.terms.survives_break and not self.terms.grace:
             self.calls.finish_interrupted(now, self._open_sent if self._served else now)
-        parked = self.calls.expire(now, online=not self.opened or (self._served and not self.leaving))
+        offline = self.opened and (self.leaving or not self._served)
+        self._offline_since = min(self._offline_since, self._uptime()) if offline else math.inf
+        parked = self.calls.expire(now, online=self._uptime() < self._offline_since + _FAILOVER)
         due = min(self._first_expiry, parked, self.validity.until, now + MAX_SLEEP)
         if not self.silent:
             due = min(due, now + silence_left)

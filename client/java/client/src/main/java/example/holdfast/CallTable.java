@@ -27,6 +27,8 @@ import java.util.stream.Stream;
 final class CallTable {
   /** How long a reply may take beyond an acquire's wait. */
   static final long RESPONSE_TIMEOUT = TimeUnit.SECONDS.toNanos(10);
+  /** For an acquire to reach another daemon, if an outage shows only after its connect timeout. */
+  private static final long FAILOVER_TIME = TimeUnit.SECONDS.toNanos(1);
   private static final int MAX_BATCH = 256;
   private static final int MAX_REISSUES = 4;
   // A resume repeats all calls in flight in one message of 4,096 commands.
@@ -45,6 +47,7 @@ final class CallTable {
   private final String idPrefix = UUID.randomUUID() + "-";
   private long lastCommand;
   private long lastRequest;
+  private long lastServed; // on the running clock
 
   CallTable(RunningClock clock, Runnable onReady) {
     this.clock = clock;
@@ -129,12 +132,14 @@ final class CallTable {
   long expire(long now, boolean offline, long breakEnd) {
     long next = BootClock.FOREVER;
     long running = clock.now();
+    lastServed = offline ? lastServed : running;
+    boolean hopeless = running - lastServed > FAILOVER_TIME;
     for (Call call : all()) {
       long deadline = call.begun + call.wait;
       long age = running - call.begunRunning;
       if (!call.result.isDone() && age > call.wait + RESPONSE_TIMEOUT) {
         onOverdue(call, breakEnd);
-      } else if (!call.result.isDone() && offline && age > call.outageLimit) {
+      } else if (!call.result.isDone() && hopeless && age > call.outageLimit) {
         abandon(call, new UnavailableException("the connection ended, and no daemon is available"));
       } else if (call.parked && now >= deadline) {
         waiters.expire(call);
