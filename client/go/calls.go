@@ -68,6 +68,7 @@ type call struct {
 	outageLimit time.Duration // how long it waits for a resume
 	earlier     attempt       // the one that it retries, if any
 	inDoubt     attempt       // itself, if its outcome is unknown
+	doubt       doubt         // of the earlier attempts, and after a failure of this one too
 
 	// Of the other kinds.
 	hold *hold

@@ -4,6 +4,7 @@ package holdfast
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -83,6 +84,9 @@ func (s *session) deliver(c *call, lock *Lock, err error) error {
 		err = lock.attachLocked(c.claim, now)
 	}
 	if err != nil {
+		if errors.Is(err, ErrUnavailable) && c.sent != 0 && c.doubt == (doubt{}) {
+			c.doubt = doubt{c.begun, c.commandID}
+		}
 		c.loan.end()
 		s.calls.abandon(c, err)
 		if c.claim != nil {

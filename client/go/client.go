@@ -220,9 +220,10 @@ func (c *Client) acquire(ctx context.Context, keys []string, options []Option) (
 func (c *Client) retry(ctx context.Context, r *request, total time.Duration, start time.Time) (*Lock, error) {
 	var outage error
 	var earlier attempt
+	var unknown doubt
 	for attempt := 0; ctx.Err() == nil; attempt++ {
 		wait := max(total-time.Since(start), 0)
-		pending := &call{kind: acquireCall, request: r, wait: min(wait, maxWait), earlier: earlier}
+		pending := &call{kind: acquireCall, request: r, wait: min(wait, maxWait), earlier: earlier, doubt: unknown}
 		pending.outageLimit = max(r.wait, c.config.ConnectTimeout) - time.Since(start)
 		s, releases, err := c.startAcquire(pending)
 		if err != nil {
@@ -235,7 +236,7 @@ func (c *Client) retry(ctx context.Context, r *request, total time.Duration, sta
 			continue
 		}
 		lock, err := s.finishAcquire(ctx, c, pending)
-		earlier = pending.inDoubt
+		earlier, unknown = pending.inDoubt, pending.doubt
 		switch {
 		case err == nil:
 			return lock, nil

@@ -338,6 +338,9 @@ func (s *session) replyLocked(reply *pb.SessionReply, now time.Duration) {
 func (s *session) grantLocked(c *call, reply *pb.SessionReply, now time.Duration) error {
 	grants, err := c.request.grants(reply)
 	if err != nil {
+		if !errors.Is(err, ErrDeadlock) && c.doubt.mayExplain(c, reply, s.holds.byID, now) {
+			return errOwnGrant
+		}
 		return err
 	}
 	granted := s.holds.grant(c, grants, s.opened, now)

@@ -5,10 +5,11 @@ import itertools
 import math
 import os
 from collections import Counter, OrderedDict, deque
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from typing import Literal, NamedTuple
 
 from ._holds import Claim, Hold
+from ._pb.requests_pb2 import AcquireAllResponse, AcquireResponse
 from ._pb.session_pb2 import SessionCommand, SessionRequest
 from ._validity import clock, seconds
 from .errors import HoldfastError, LockBusyError, UnavailableError
@@ -18,6 +19,8 @@ MAX_RESUMED = 4096  # holds, and commands, in a resume
 _MAX_RESUME_BYTES = (8 << 20) - (64 << 10)  # leaves room for the command that crosses it
 _MAX_BATCH = 256
 _MAX_WAITERS_PER_KEY = 128
+_MAX_LISTED_HOLDERS = 16  # in a busy response
+_CLOCK_SLACK = 0.02  # the store rounds a hold's age, on a clock of its own
 
 
 class Call:
@@ -75,6 +78,25 @@ class Attempt(NamedTuple):
     command_id: str
 
 
+class Doubt(NamedTuple):
+    """The first attempt of an acquire whose outcome is unknown. The store may have granted it."""
+
+    begun: float
+    command_id: str
+
+    def may_explain(self, busy: AcquireResponse | AcquireAllResponse, known: Container[str], now: float) -> bool:
+        """Whether the key may be busy only because of that grant. `known` has the ids of the session's holds."""
+        if busy.holders_hidden or len(busy.holders) >= _MAX_LISTED_HOLDERS:
+            return True
+        return any(
+            holder.hold_id not in known
+            and holder.client.pid in (0, os.getpid())
+            and holder.HasField("held_for")
+            and seconds(holder.held_for) <= now - self.begun + _CLOCK_SLACK
+            for holder in busy.holders
+        )
+
+
 class AcquireCall(Command):
     def __init__(self, claim: Claim, wait: float, offline_timeout: float) -> None:
         super().__init__(wait + RESPONSE_TIMEOUT)
@@ -82,6 +104,7 @@ class AcquireCall(Command):
         self.owner = ""
         self.earlier: Attempt | None = None  # the one that it retries
         self.in_doubt: Attempt | None = None  # itself, if its outcome is unknown
+        self.doubt: Doubt | None = None
         self.may_borrow = True
         self.borrowed: list[str] = []  # the keys that the chain does not hold, so its owner must not reenter them
         self.collided = False  # other work has one of them under that owner

@@ -12,7 +12,7 @@ from typing import Unpack
 from . import _broker, _host, errors
 from ._arguments import Seconds
 from ._broker import Broker, Job
-from ._calls import AcquireCall, Call
+from ._calls import AcquireCall, Call, Doubt
 from ._chain import CallSite, Chain
 from ._config import ClientOptions, Config
 from ._dialer import Dialer, backoff
@@ -131,7 +131,7 @@ class BaseClient:
             self._check_not_leading(request)
         chain = Chain.current() if request.reentrant else None
         start, stalled, attempt = clock(), broker.loop.stalled, 0
-        may_borrow, earlier = True, None
+        may_borrow, earlier, doubt = True, None, None
 
         def retry_until() -> float:
             return start + self._dialer.retry_period(request.wait) + broker.loop.stalled - stalled
@@ -139,7 +139,7 @@ class BaseClient:
         while True:
             remaining = max(request.wait - (clock() - start), 0)
             call = AcquireCall(Claim(request, chain), min(remaining, MAX_WAIT), retry_until() - clock())
-            call.may_borrow, call.earlier = may_borrow, earlier
+            call.may_borrow, call.earlier, call.doubt = may_borrow, earlier, doubt
             lock._request(broker, call)
             yield call
             call.claim.delivered = not call.error
@@ -147,6 +147,8 @@ class BaseClient:
                 break
             lock._abandon()
             earlier = call.in_doubt
+            if not doubt and isinstance(error, errors.UnavailableError) and (call.request_id or call.repeated):
+                doubt = Doubt(call.begun, call.command_id)
             if call.collided and len(call.borrowed) == len(request.keys):
                 may_borrow = False
                 continue

@@ -26,7 +26,7 @@ from ._status import HOLD_ENDED, MAX_NEW_IDS, SESSION_ENDED, daemon_error
 from ._terms import Terms
 from ._validity import SessionValidity, clock, ping_interval, seconds, silence_limit
 from ._warnings import Warnings
-from .errors import ClientClosedError, HoldfastError, LockLostError, LossReason, UnavailableError
+from .errors import DeadlockError, ClientClosedError, HoldfastError, LockLostError, LossReason, UnavailableError
 
 _DRAINING = "the daemon is shutting down"
 _CLOSED = "the client was closed"
@@ -472,6 +472,11 @@ class Session:
     def _grant(self, call: AcquireCall, reply: SessionReply, now: float) -> HoldfastError | None:
         grants = call.request.grants(reply)
         if isinstance(grants, HoldfastError):
+            # Any daemon returns the earlier grant to the same command of this session.
+            doubt = None if not call.doubt or call.doubt.command_id == call.command_id else call.doubt
+            busy = reply.acquire if reply.HasField("acquire") else reply.acquire_all
+            if doubt and not isinstance(grants, DeadlockError) and doubt.may_explain(busy, self.holds.by_id, now):
+                return UnavailableError("an outage interrupted an earlier attempt, whose grant may still hold the key")
             return grants
         self.attach(call.claim, self.holds.grant(call.request, grants, call.sent, now))
         if len(self.holds.by_id) > MAX_RESUMED:
