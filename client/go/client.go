@@ -148,6 +148,9 @@ func (c *Client) untilClosed(ctx context.Context) (context.Context, context.Canc
 
 // Acquire waits for the lock until ctx ends or the time given by [WithWait] passes. After an error
 // nothing stays held. Once it has returned, ctx has no effect on the lock.
+//
+// If the deadline of ctx passes during an outage that the client has noticed, the error also matches
+// [ErrUnavailable].
 func (c *Client) Acquire(ctx context.Context, key string, options ...Option) (*Lock, error) {
 	return c.AcquireAll(ctx, []string{key}, options...)
 }
@@ -241,6 +244,9 @@ func (c *Client) retry(ctx context.Context, r *request, total time.Duration, sta
 		case err == nil:
 			return lock, nil
 		case ctx.Err() != nil:
+			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+				outage = s.outage(outage)
+			}
 		case errors.Is(err, errOwnerHoldsKey):
 			r.lender = nil
 		case wait > maxWait && errors.Is(err, ErrBusy) && !errors.Is(err, ErrDeadlock):

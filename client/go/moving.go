@@ -33,6 +33,22 @@ func (s *session) canMove() bool {
 	return s.resumable() || s.holds.unexpired() <= maxResumed && !s.holds.any((*hold).inUse)
 }
 
+// outage returns why a command would get no grant now, or nil. Until it has opened, the session
+// knows no more than the failure of an earlier one.
+func (s *session) outage(earlier error) error {
+	s.enter()
+	defer s.mu.Unlock()
+	switch {
+	case s.opened == nil:
+		return earlier
+	case s.impaired:
+		return errNotServing
+	case s.silent || !s.serving():
+		return errNoResponse
+	}
+	return nil
+}
+
 func (s *session) situation() selector.Situation {
 	now := s.enter()
 	defer s.mu.Unlock()

@@ -57,7 +57,7 @@ func (u *unaryCalls) retryFor(ctx context.Context, period func() time.Duration, 
 		case err == nil:
 			return nil
 		case ctx.Err() != nil:
-			return context.Cause(ctx)
+			return interrupted(ctx, outage)
 		case !errors.Is(err, ErrUnavailable):
 			return err
 		}
@@ -68,10 +68,18 @@ func (u *unaryCalls) retryFor(ctx context.Context, period func() time.Duration, 
 				return u.dialer.explain(outage)
 			}
 			if !backoff(ctx, rounds-1, remaining) {
-				return context.Cause(ctx)
+				return interrupted(ctx, outage)
 			}
 		}
 	}
+}
+
+// interrupted returns why ctx has ended. A deadline must not hide the outage that used it up.
+func interrupted(ctx context.Context, outage error) error {
+	if cause := context.Cause(ctx); outage != nil && errors.Is(cause, context.DeadlineExceeded) {
+		return fmt.Errorf("%w, after: %w", cause, outage)
+	}
+	return context.Cause(ctx)
 }
 
 // once makes the call at the current daemon, which may take wait and then the response timeout.
