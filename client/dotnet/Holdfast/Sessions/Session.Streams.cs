@@ -200,7 +200,7 @@ internal sealed partial class Session
             if (++_openFailures >= _transport.Round) _giveUpAt = now + Clock.Backoff(0);
         }
         EndIfDone();
-        if (!Ended && stream.Opened && cause != Draining) _log.Warn($"the connection ended, resuming the session: {cause.Message}");
+        if (!Ended && stream.Opened && cause != Draining && cause != WrongTtl) _log.Warn($"the connection ended, resuming the session: {cause.Message}");
     }
 
     private void SwitchTo(Candidate probe)

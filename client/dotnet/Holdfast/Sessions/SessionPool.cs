@@ -120,7 +120,7 @@ internal sealed class SessionPool
         var transport = new SessionTransport(Gate, Dialer, Log, ttl, terms =>
         {
             _direct = terms.Direct;
-            return !automatic || _direct == (ttl == TimeSpan.Zero);
+            return !automatic || _direct == (terms.Ttl == TimeSpan.Zero);
         });
         _running[transport.Session] = Background.Run(async () =>
         {
