@@ -5,10 +5,6 @@ package example.holdfast;
 import example.holdfast.Candidates.Candidate;
 import holdfast.v1.Lock.WhoAmIRequest;
 import holdfast.v1.LockServiceGrpc;
-import io.grpc.ClientCall;
-import io.grpc.Metadata;
-import io.grpc.MethodDescriptor;
-import io.grpc.Status;
 import java.util.HashSet;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
@@ -20,7 +16,6 @@ import java.util.concurrent.TimeUnit;
  */
 final class FailureDetector {
   private static final long PROBE_INTERVAL = TimeUnit.SECONDS.toNanos(2);
-  private static final long PROBE_TIMEOUT = TimeUnit.SECONDS.toNanos(3);
 
   final Dialer.Connection connection;
   private final Dialer dialer;
@@ -80,7 +75,8 @@ final class FailureDetector {
   }
 
   private CompletableFuture<?> checkDaemon() {
-    var whoAmI = new Probe<>(connection, LockServiceGrpc.getWhoAmIMethod(), WhoAmIRequest.getDefaultInstance());
+    var whoAmI =
+        new Probe<>(dialer, connection, LockServiceGrpc.getWhoAmIMethod(), WhoAmIRequest.getDefaultInstance());
     return whoAmI.result.thenCompose(unused -> {
       if (whoAmI.timedOut) { // an error is a response too, such as that of a daemon without this method
         failWaiting("no response");
@@ -89,7 +85,7 @@ final class FailureDetector {
       if (whoAmI.timedOut || others == 0) {
         return CompletableFuture.completedFuture(null);
       }
-      return new Probe<>(connection, HealthCheck.METHOD, HealthCheck.REQUEST).result.thenCompose(health ->
+      return new Probe<>(dialer, connection, HealthCheck.METHOD, HealthCheck.REQUEST).result.thenCompose(health ->
           findSuccessor(connection.candidate, health == null || HealthCheck.isServing(health) ? 0 : others));
     });
   }
@@ -100,7 +96,7 @@ final class FailureDetector {
       return CompletableFuture.completedFuture(null);
     }
     Dialer.Connection other = dialer.connect(dialer.candidates.after(previous));
-    return new Probe<>(other, HealthCheck.METHOD, HealthCheck.REQUEST).result.thenCompose(health -> {
+    return new Probe<>(dialer, other, HealthCheck.METHOD, HealthCheck.REQUEST).result.thenCompose(health -> {
       other.close();
       boolean serves = health != null && HealthCheck.isServing(health);
       if (serves) {
@@ -114,48 +110,6 @@ final class FailureDetector {
   private synchronized void failWaiting(String why) {
     for (Responses<?> responses : waiting) {
       responses.fail(() -> new UnavailableException("daemon " + connection.address + ": " + why));
-    }
-  }
-
-  /** One call, used by the I/O thread. Its result is null after an error or the timeout. */
-  private final class Probe<Q, R> extends ClientCall.Listener<R> {
-    final CompletableFuture<R> result = new CompletableFuture<>();
-    boolean timedOut;
-    private final long deadline = dialer.clock.now() + PROBE_TIMEOUT;
-    private ClientCall<Q, R> call;
-
-    Probe(Dialer.Connection target, MethodDescriptor<Q, R> method, Q request) {
-      try {
-        call = target.start(method, request, this);
-        call.halfClose();
-        checkDeadline();
-      } catch (UnavailableException e) {
-        result.complete(null); // the token file may be in the middle of a rotation
-      }
-    }
-
-    @Override
-    public void onMessage(R response) {
-      result.complete(response);
-    }
-
-    @Override
-    public void onClose(Status status, Metadata trailers) {
-      result.complete(null);
-    }
-
-    private void checkDeadline() {
-      if (result.isDone()) {
-        return;
-      }
-      long left = deadline - dialer.clock.now();
-      if (left > 0) {
-        dialer.schedule(this::checkDeadline, left);
-      } else {
-        timedOut = true;
-        call.cancel("no response", null);
-        result.complete(null);
-      }
     }
   }
 }
