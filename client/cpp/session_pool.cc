@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/cpp/session_pool.h"
 
+#include <chrono>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -10,6 +11,8 @@
 
 namespace holdfast::client {
 namespace {
+
+constexpr std::chrono::seconds kReturnInterval(5);  // between two checks of the local daemon
 
 // Unlike an atexit handler, this runs after the program's static destructors, which may use locks.
 // On macOS it could run before them, so there the keys wait for the TTL instead.
@@ -62,7 +65,19 @@ std::vector<std::weak_ptr<SharedSession>> SessionPool::Sessions() {
 void SessionPool::Run(const std::stop_token& stop) {
   std::unique_lock lock(monitor_->mutex);
   const auto has_work = [&] { return current_ == nullptr ? wanted_ : current_->retired(); };
-  while (monitor_->changed.wait(lock, stop, has_work) && !stop.stop_requested()) {
+  const bool has_local = options_.addresses.size() > 1 && IsLocal(options_.addresses.front());
+  while (true) {
+    const bool woken = has_local && current_ != nullptr
+                           ? monitor_->changed.wait_for(lock, stop, kReturnInterval, has_work)
+                           : monitor_->changed.wait(lock, stop, has_work);
+    if (stop.stop_requested()) return;
+    if (!woken) {
+      SharedSession& session = *current_;  // only this thread replaces it
+      lock.unlock();
+      ReturnToLocal(session, stop);
+      lock.lock();
+      continue;
+    }
     if (std::shared_ptr<SharedSession> retired = std::exchange(current_, nullptr)) {
       lock.unlock();
       retired.reset();  // closing waits for the session's threads, which take the monitor
@@ -80,6 +95,13 @@ void SessionPool::Run(const std::stop_token& stop) {
     ++rounds_;
     monitor_->changed.notify_all();
   }
+}
+
+void SessionPool::ReturnToLocal(SharedSession& session, const std::stop_token& stop) {
+  const std::string address = session.Address();
+  if (address.empty() || address == dialer_.address(0) || !dialer_.IsServing(0, stop)) return;
+  turn_ = 0;
+  session.Retire();
 }
 
 absl::StatusOr<std::shared_ptr<SharedSession>> SessionPool::OpenAny(const std::stop_token& stop) {

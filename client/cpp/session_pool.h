@@ -36,6 +36,8 @@ class SessionPool {
   };
 
   void Run(const std::stop_token& stop);
+  // Retires the session if it is elsewhere and the daemon at the first address serves.
+  void ReturnToLocal(SharedSession& session, const std::stop_token& stop);
   absl::StatusOr<std::shared_ptr<SharedSession>> OpenAny(const std::stop_token& stop);
   absl::Status Open(SharedSession& session, size_t turn) const;
   std::vector<std::weak_ptr<SharedSession>> Sessions();

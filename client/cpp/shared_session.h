@@ -40,6 +40,9 @@ class SharedSession {
   void CloseAtExit();
   // Whether new acquires need another session.
   bool retired() const { return retired_; }
+  void Retire();
+  // See Session::Address.
+  std::string Address() { return session_->Address(); }
 
   absl::StatusOr<std::shared_ptr<Claim>> Acquire(const v1::AcquireAllRequest& request, bool scoped,
                                                  const std::stop_token& stop);
@@ -70,7 +73,6 @@ class SharedSession {
   void CloseIfUnused();
   void OnEvent(const SessionEvent& event);
   void WarnOfMaxHold(const SessionEvent& event);
-  void Retire();
   Loss LossOf(const std::string& hold_id);
 
   const GrpcUse grpc_use_;

@@ -200,7 +200,7 @@ func (d *dialer) transport(address string) (credentials.TransportCredentials, er
 		return loadTLS(c)
 	case c.TLSCert != "" || c.TLSKey != "":
 		return nil, errors.New("TLSCert and TLSKey require TLSCA")
-	case d.token.isSet() && host != "localhost" && !net.ParseIP(host).IsLoopback():
+	case d.token.isSet() && !isLoopback(host):
 		return nil, fmt.Errorf("a bearer token for %s requires TLS", address)
 	}
 	return insecure.NewCredentials(), nil

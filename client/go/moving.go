@@ -94,6 +94,20 @@ func (s *session) probeRequest() *pb.SessionRequest {
 // takeHealthy reports whether a daemon that is not impaired has sent a pong since the last call.
 func (s *session) takeHealthy() bool { return s.healthy.Swap(false) }
 
+func (s *session) takesAcquires() bool {
+	s.enter()
+	defer s.mu.Unlock()
+	return s.serving() && !s.retired
+}
+
+// retire sends new acquires to another session. This one ends with its last lock.
+func (s *session) retire() {
+	now := s.enter()
+	defer s.mu.Unlock()
+	s.retired = true
+	s.endIfDoneLocked(now)
+}
+
 // noteGoAway retires a session that cannot move.
 func (s *session) noteGoAway() {
 	now := s.enter()

@@ -65,6 +65,9 @@ func newTransport(s *session, d *dialer) *transport {
 // run returns when the session has ended and its connections are closed.
 func (t *transport) run() {
 	s := t.session
+	if t.dialer.config.hasLocal() {
+		t.workers.Go(t.returnToLocal)
+	}
 	for s.ctx.Err() == nil {
 		select {
 		case <-time.After(t.tick()):

@@ -53,6 +53,11 @@ bool Dialer::MayHaveAlternatives() const {
   return options_.addresses.size() > 1 || HasHostName(address(0));
 }
 
+bool Dialer::IsServing(size_t turn, const std::stop_token& stop) const {
+  const auto channel = Channel(turn, 0);
+  return channel.ok() && Client(*channel, AttemptTimeout()).IsServing(stop).value_or(false);
+}
+
 std::optional<DialedChannel> Dialer::FindServing(size_t turn, const std::stop_token& stop) const {
   const size_t length = PassLength();
   if (length == 1) return std::nullopt;

@@ -52,6 +52,8 @@ class Dialer {
   // False if there is certainly only one candidate. It looks nothing up.
   bool MayHaveAlternatives() const;
   absl::StatusOr<std::shared_ptr<grpc::Channel>> Dial(size_t turn);
+  // Whether the health service of this turn's candidate says that it grants locks.
+  bool IsServing(size_t turn, const std::stop_token& stop) const;
   // The first candidate from this turn on whose health service says that it grants locks. Empty:
   // none does, or there is only one.
   std::optional<DialedChannel> FindServing(size_t turn, const std::stop_token& stop = {}) const;

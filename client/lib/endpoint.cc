@@ -116,6 +116,8 @@ absl::string_view SocketPathOf(absl::string_view address) {
   return address.size() > 1 && address.front() == '/' ? address : absl::string_view();
 }
 
+bool IsLocal(absl::string_view address) { return IsUnixPath(address) || IsLoopback(address); }
+
 bool HasHostName(absl::string_view address) {
   return IsHostAndPort(address) && address.front() != '[' &&
          address.find_first_not_of("0123456789.:") != absl::string_view::npos;

@@ -51,6 +51,9 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> ConnectVia(const std::vector<std:
 // The path in unix:///path or unix:/path. Empty for any other address.
 absl::string_view SocketPathOf(absl::string_view address);
 
+// Whether the address is a Unix socket or on loopback.
+bool IsLocal(absl::string_view address);
+
 // Whether the address is HOST:PORT with a host that is not an IP address.
 bool HasHostName(absl::string_view address);
 

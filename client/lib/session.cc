@@ -153,6 +153,8 @@ size_t Session::HoldCount() {
       [](SessionMachine& machine, BootTime now) { return machine.holds().KnownCount(now); });
 }
 
+std::string Session::Address() { return driver_->Address(); }
+
 bool Session::IsMoving() {
   return driver_->Read([](SessionMachine& machine, BootTime) { return machine.moving(); });
 }

@@ -172,6 +172,8 @@ class Session {
   bool IsExpired(const std::string& hold_id);
   // How many holds a resume would list.
   size_t HoldCount();
+  // The address of its daemon. Empty while it is between two.
+  std::string Address();
   // Whether the session is between two daemons.
   bool IsMoving();
   // Whether the daemon is connected, and would take this process's exit for a break.

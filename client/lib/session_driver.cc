@@ -215,11 +215,17 @@ void SessionDriver::StartStream(StreamId stream, const DialedChannel& dialed) {
   Lock lock(mutex_);
   const auto is_this = [&](const ConnectStream& each) { return each.stream == stream; };
   if (std::erase_if(dials_, is_this) == 0) return;  // it was dropped meanwhile
-  streams_[stream].link = link;
+  streams_[stream] = {.link = link, .address = dialed.address};
   machine_.OnConnected(stream, std::move(process), clock_.Now());
   QueueEffects();
   lock.unlock();
   link->Start();
+}
+
+std::string SessionDriver::Address() {
+  const Lock lock(mutex_);
+  const auto it = streams_.find(machine_.stream());
+  return it == streams_.end() || machine_.moving() ? std::string() : it->second.address;
 }
 
 void SessionDriver::QueueEffects() {

@@ -54,6 +54,9 @@ class SessionDriver final : private Link::Listener {
     Flush(std::move(lock));
   }
 
+  // Where the session's stream goes. Empty while it is between two daemons.
+  std::string Address();
+
   // Constant after a successful Open.
   const v1::SessionOpened& opened() const { return machine_.opened(); }
   const SessionOptions& options() const { return options_; }
@@ -63,6 +66,7 @@ class SessionDriver final : private Link::Listener {
 
   struct Stream {
     std::shared_ptr<Link> link;
+    std::string address;
     bool needs_reset = false;
     bool ended = false;  // its link makes no more calls
   };

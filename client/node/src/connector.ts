@@ -86,6 +86,11 @@ export class Connector {
     return Math.max(this.timeoutMs / this.addresses.length, Math.min(this.timeoutMs, 1000));
   }
 
+  /** Whether the first address is on this machine. */
+  get hasLocal(): boolean {
+    return UNIX.test(this.addresses[0]) || LOOPBACK.test(this.addresses[0]);
+  }
+
   /** Where the next session or observer begins. */
   get turn(): number {
     return this.#turn;

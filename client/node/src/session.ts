@@ -11,6 +11,7 @@ import {type HoldfastError, UnavailableError} from './errors';
 import {Heartbeats} from './heartbeats';
 import {type Hold, Holds} from './hold';
 import {Link} from './link';
+import {LocalDaemon} from './local';
 import {dropExpired, giveUp, RESPONSE_TIMEOUT_MS} from './operations';
 import type {Problem, Situation} from './selector';
 import {grantedSettings, openRequest, probeRequest, resumeRequest, type SessionOptions, UNOPENED} from './settings';
@@ -58,7 +59,7 @@ export class Session implements LockSession {
   opened?: wire.Opened;
   /** Why the session ended. */
   error?: HoldfastError;
-  /** It takes no new acquires, because it has expired or the daemon has closed it, or it should leave its daemon and cannot move. */
+  /** It takes no new acquires: it has expired, the daemon has closed it, or they belong at another daemon. */
   retired = false;
 
   readonly #connector: Connector;
@@ -68,6 +69,7 @@ export class Session implements LockSession {
   readonly #link: Link;
   readonly #alarm = new Alarm(() => this.#tick());
   readonly #heartbeats: Heartbeats;
+  readonly #local: LocalDaemon;
   /** When the first stream is given up, in running time. */
   readonly #connectBy: number;
   #commandCount = 0;
@@ -94,6 +96,7 @@ export class Session implements LockSession {
     this.#options = options;
     this.#onEnd = onEnd;
     this.#heartbeats = new Heartbeats(options.ttlMs);
+    this.#local = new LocalDaemon(connector, () => (this.retired = true));
     this.calls = new Calls(options.reconnectGraceMs ? RESUMABLE_WINDOW : WINDOW);
     this.#link = new Link(connector, {
       time: () => this.#alarm.runningTime,
@@ -531,6 +534,7 @@ export class Session implements LockSession {
       if (at >= hold.warnAt && hold.claims.size) this.advice.nearMaxHold(hold.grant.key);
     }
     this.#link.tick();
+    next = Math.min(next, this.#local.tick(this.#state === 'open' && !this.retired && !this.#closing ? this.#stream?.connection : undefined, at));
     if (!this.#expiry && (this.#state === 'open' || this.#state === 'leaving')) {
       if (at >= heartbeats.due) this.#ping(at);
       next = Math.min(next, heartbeats.due);

@@ -26,6 +26,9 @@ internal sealed partial class Session
     private Error? _openFailure;
     private TimeSpan _giveUpAt = Clock.Never;
 
+    /// <summary>Where the session takes acquires, if it does now.</summary>
+    public int? ServingTurn => Serving && !Retired ? _selector.Current!.Turn : null;
+
     /// <summary>The current stream has been opened.</summary>
     private bool Online => _selector.Current is { Opened: true };
     private bool Serving => Online && !_leaving && !_silent;

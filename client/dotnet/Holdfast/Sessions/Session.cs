@@ -124,6 +124,9 @@ internal sealed partial class Session
         _transport.WakeTimer();
     }
 
+    /// <summary>Sends new acquires to another session.</summary>
+    public void Retire() => Retired = true;
+
     /// <summary>Whether the end of the process should still wait for a release. The limits of a close count from the first call.</summary>
     public bool DelaysExit()
     {

@@ -14,6 +14,8 @@ namespace Holdfast.Sessions;
 /// </summary>
 internal sealed class SessionTransport : ISessionTransport
 {
+    private static readonly TimeSpan ReturnInterval = TimeSpan.FromSeconds(5); // between two checks of the local daemon
+
     private readonly Lock _gate;
     private readonly Dialer _dialer;
     private readonly Func<Terms, bool> _suits;
@@ -63,7 +65,21 @@ internal sealed class SessionTransport : ISessionTransport
     public Task RunAsync()
     {
         new Thread(KeepTime) { Name = "Holdfast timer", IsBackground = true }.UnsafeStart();
+        if (_dialer.Settings.Addresses is [{ IsLocal: true }, _, ..]) _ = ReturnToLocalAsync();
         return _ended.Task;
+    }
+
+    /// <summary>Retires the session once it is elsewhere and the daemon at the first address serves.</summary>
+    private async Task ReturnToLocalAsync()
+    {
+        var count = _dialer.Settings.Addresses.Length;
+        while (await Task.WhenAny(_ended.Task, Task.Delay(ReturnInterval)).ConfigureAwait(false) != _ended.Task)
+        {
+            int turn;
+            lock (_gate) turn = Session.ServingTurn ?? 0;
+            if (turn % count == 0 || !await FailureDetector.PreferIfServingAsync(_dialer, (turn / count + 1) * count, default).ConfigureAwait(false)) continue;
+            lock (_gate) Session.Retire();
+        }
     }
 
     private void KeepTime()

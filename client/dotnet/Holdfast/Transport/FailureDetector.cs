@@ -21,6 +21,14 @@ internal sealed class FailureDetector(Dialer dialer, Connection connection, Func
         cancellation.ThrowIfCancellationRequested();
     }
 
+    /// <summary>Returns whether the daemon of this turn serves. The dialer then prefers it.</summary>
+    public static async Task<bool> PreferIfServingAsync(Dialer dialer, int turn, CancellationToken cancellation)
+    {
+        if (await ServesAsync(token => HealthAtAsync(dialer, turn, token), dialer.AttemptTimeout, cancellation).ConfigureAwait(false) != true) return false;
+        dialer.Prefer(turn);
+        return true;
+    }
+
     private static async Task<ServingStatus> HealthAsync(Connection daemon, CancellationToken cancellation) =>
         (await daemon.CallAsync<HealthCheckResponse>(Connection.HealthCheck, Connection.HealthRequest, cancellation).ConfigureAwait(false)).Status;
 
@@ -39,14 +47,12 @@ internal sealed class FailureDetector(Dialer dialer, Connection connection, Func
         if (dialer.Round == 1 || await ServesAsync(token => HealthAsync(connection, token), ProbeTimeout, cancellation).ConfigureAwait(false) != false) return false;
         for (var turn = connection.Turn + 1; turn < connection.Turn + dialer.Round; turn++)
         {
-            if (await ServesAsync(token => HealthAtAsync(turn, token), dialer.AttemptTimeout, cancellation).ConfigureAwait(false) != true) continue;
-            dialer.Prefer(turn);
-            return true;
+            if (await PreferIfServingAsync(dialer, turn, cancellation).ConfigureAwait(false)) return true;
         }
         return false;
     }
 
-    private async Task<ServingStatus> HealthAtAsync(int turn, CancellationToken cancellation)
+    private static async Task<ServingStatus> HealthAtAsync(Dialer dialer, int turn, CancellationToken cancellation)
     {
         using var other = await dialer.ConnectAsync(turn, cancellation).ConfigureAwait(false);
         return await HealthAsync(other, cancellation).ConfigureAwait(false);

@@ -300,7 +300,10 @@ class Broker:
 
     def _carry(self, session: Session) -> Task[None]:
         try:
-            for pause in Transport(session, self.dialer, self.loop).run():
+            transport = Transport(session, self.dialer, self.loop)
+            if local := self.dialer.local:
+                self.loop.spawn(transport.return_to(local))
+            for pause in transport.run():
                 yield pause
                 if self._client() is None:
                     session.retired = True  # a dropped client disconnects once its locks are released

@@ -102,6 +102,13 @@ class Dialer:
         """Leaves time for the other addresses if one is silent. It can shrink when a name is resolved."""
         return max(self.config.connect_timeout / len(self.candidates), min(self.config.connect_timeout, 1))
 
+    @property
+    def local(self) -> Candidate | None:
+        """The first address, if it is on this machine and has alternatives."""
+        first, *others = self.config.addresses
+        match = _HOST_PORT.fullmatch(first)
+        return Candidate(first) if others and (not match or _is_loopback(match[1])) else None
+
     def retry_period(self, wait: float) -> float:
         """Short for a client that has never connected, whose address is probably wrong."""
         return max(wait if self.connected else 0, self.config.connect_timeout)

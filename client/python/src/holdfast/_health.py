@@ -8,6 +8,7 @@ import contextlib
 
 from google.protobuf.wrappers_pb2 import Int32Value, StringValue
 
+from ._candidates import Candidate
 from ._dialer import Dialer
 from ._grpc import LOCK_SERVICE, Connection, Stream
 from ._loop import MAX_SLEEP, Loop, Task
@@ -50,12 +51,19 @@ def _prefer_serving(dialer: Dialer, loop: Loop, current: Connection) -> Task[boo
     candidate = current.candidate
     for _ in range(len(dialer.candidates) - 1):
         candidate = dialer.candidates.after(candidate)
-        with contextlib.suppress(UnavailableError):
-            other = yield from dialer.connect(loop, clock() + dialer.attempt_timeout, candidate)
-            with contextlib.closing(other):
-                if (yield from _is_serving(loop, other, dialer.attempt_timeout)):
-                    dialer.candidates.preferred = other.candidate
-                    return True
+        if (yield from prefer_if_serving(dialer, loop, candidate)):
+            return True
+    return False
+
+
+def prefer_if_serving(dialer: Dialer, loop: Loop, candidate: Candidate) -> Task[bool]:
+    """Returns whether the candidate is serving, and has become the preferred one."""
+    with contextlib.suppress(UnavailableError):
+        other = yield from dialer.connect(loop, clock() + dialer.attempt_timeout, candidate)
+        with contextlib.closing(other):
+            if (yield from _is_serving(loop, other, dialer.attempt_timeout)):
+                dialer.candidates.preferred = other.candidate
+                return True
     return False
 
 

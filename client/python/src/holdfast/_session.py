@@ -26,7 +26,7 @@ from ._status import HOLD_ENDED, MAX_NEW_IDS, SESSION_ENDED, daemon_error
 from ._terms import Terms
 from ._validity import SessionValidity, clock, ping_interval, seconds, silence_limit
 from ._warnings import Warnings
-from .errors import DeadlockError, ClientClosedError, HoldfastError, LockLostError, LossReason, UnavailableError
+from .errors import ClientClosedError, DeadlockError, HoldfastError, LockLostError, LossReason, UnavailableError
 
 _DRAINING = "the daemon is shutting down"
 _CLOSED = "the client was closed"

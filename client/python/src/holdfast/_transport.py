@@ -6,8 +6,10 @@ import math
 import random
 from collections.abc import Iterator
 
+from ._candidates import Candidate
 from ._dialer import Dialer, backoff
 from ._grpc import Connection, Stream
+from ._health import prefer_if_serving
 from ._loop import MAX_SLEEP, Loop, Task, sleep
 from ._pb.session_pb2 import SessionRequest, SessionResponse
 from ._selector import Attempt, Problem, Selector, Situation
@@ -16,6 +18,8 @@ from ._status import allows_resume
 from ._terms import request_terms
 from ._validity import clock
 from .errors import ClientClosedError, HoldfastError, UnavailableError
+
+_RETURN_INTERVAL = 5  # between two checks of the local daemon
 
 
 class _Wire:
@@ -90,6 +94,19 @@ class Transport:
             if not self._loop.inherited:
                 self._session.end(cause)
             self._keep_wires([])
+
+    def return_to(self, local: Candidate) -> Task[None]:
+        """Retires the session once it is elsewhere and the local daemon serves. Run it beside `run`."""
+        session, due = self._session, clock() + _RETURN_INTERVAL
+        while not session.retired:
+            current = self._selector.current
+            if not (session.online and current and current.candidate.address != local.address):
+                due = clock() + _RETURN_INTERVAL
+            elif clock() >= due:
+                if (yield from prefer_if_serving(self._dialer, self._loop, local)):
+                    session.retired = True
+                due = clock() + _RETURN_INTERVAL
+            yield MAX_SLEEP
 
     def _carry(self) -> Task[HoldfastError]:
         session = self._session

@@ -3,6 +3,7 @@
 package example.holdfast;
 
 import java.util.List;
+import java.util.Optional;
 
 /** The places where a client looks for a daemon, in a cycle. Thread-safe. */
 final class Candidates {
@@ -32,6 +33,13 @@ final class Candidates {
       return new Candidate(candidate.endpoint, candidate.peer + 1);
     }
     return new Candidate(endpoints.get((endpoints.indexOf(candidate.endpoint) + 1) % endpoints.size()), 0);
+  }
+
+  /** The first address, if it is on this machine and has alternatives. */
+  Optional<Candidate> local() {
+    Endpoint first = endpoints.get(0);
+    boolean local = endpoints.size() > 1 && (first.isUnix() || Endpoint.isLoopback(first.host));
+    return local ? Optional.of(new Candidate(first, 0)) : Optional.empty();
   }
 
   /** Where a new session or call goes. */

@@ -525,6 +525,10 @@ final class ClientSession {
     retired = true;
   }
 
+  synchronized boolean isRetired() {
+    return retired || ended;
+  }
+
   /** Plans the ticks that a new grant needs. */
   synchronized void onGranted(Hold hold, long now) {
     if (holds.all().size() > MAX_RESUMED_HOLDS) {

@@ -9,7 +9,6 @@ import io.grpc.TlsChannelCredentials;
 import java.io.IOException;
 import java.io.InputStream;
 import java.nio.charset.StandardCharsets;
-import java.util.regex.Pattern;
 
 /** TLS files and a bearer token, each null if unset. Files are read on each use, so they can rotate. */
 record Credentials(
@@ -21,7 +20,6 @@ record Credentials(
     CredentialSource tokenFile) {
   private static final Metadata.Key<String> AUTHORIZATION =
       Metadata.Key.of("authorization", Metadata.ASCII_STRING_MARSHALLER);
-  private static final Pattern LOOPBACK = Pattern.compile("localhost|\\[::1]|127(\\.(25[0-5]|(2[0-4]|1?\\d)?\\d)){3}");
 
   ChannelCredentials transport(String host) throws IOException {
     if ((cert == null) != (key == null) || (cert != null && ca == null)) {
@@ -33,7 +31,7 @@ record Credentials(
         return (chain == null ? tls : tls.keyManager(chain, secret)).build();
       }
     }
-    if ((token != null || tokenFile != null) && !LOOPBACK.matcher(host).matches()) {
+    if ((token != null || tokenFile != null) && !Endpoint.isLoopback(host)) {
       throw new InvalidArgumentException("a bearer token for " + host + " requires TLS");
     }
     return InsecureChannelCredentials.create();

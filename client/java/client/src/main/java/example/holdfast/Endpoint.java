@@ -20,6 +20,7 @@ import java.util.regex.Pattern;
 final class Endpoint {
   private static final Pattern HOST_AND_PORT = Pattern.compile("(\\[[0-9a-fA-F:.]+]|[^:/\\[\\]\\s]+):([1-9]\\d{0,4})");
   private static final Pattern UNIX = Pattern.compile("unix:(?://|(?!//))(?=/.)");
+  private static final Pattern LOOPBACK = Pattern.compile("localhost|\\[::1]|127(\\.(25[0-5]|(2[0-4]|1?\\d)?\\d)){3}");
   private static final int MAX_PEERS = 64;
 
   final String address;
@@ -36,6 +37,10 @@ final class Endpoint {
     this.address = address;
     host = tcp ? parts.group(1) : null;
     port = tcp ? Integer.parseInt(parts.group(2)) : 0;
+  }
+
+  static boolean isLoopback(String host) {
+    return LOOPBACK.matcher(host).matches();
   }
 
   boolean isUnix() {

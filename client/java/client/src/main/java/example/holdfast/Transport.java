@@ -52,6 +52,7 @@ final class Transport implements ClientSession.Listener {
 
   void start() {
     dialer.execute(this::dialFirst);
+    dialer.candidates.local().ifPresent(local -> new LocalReturn(dialer, session, local, this::openAt).schedule());
   }
 
   @Override
@@ -74,6 +75,11 @@ final class Transport implements ClientSession.Listener {
 
   private Stream current() {
     return selector == null ? first : selector.current();
+  }
+
+  private Endpoint openAt() {
+    Stream stream = current();
+    return stream != null && stream.opened ? stream.candidate.endpoint() : null;
   }
 
   private void dialFirst() {
