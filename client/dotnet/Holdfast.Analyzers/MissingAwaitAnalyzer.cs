@@ -8,7 +8,7 @@ using Microsoft.CodeAnalysis.Operations;
 namespace Holdfast.Analyzers;
 
 /// <summary>
-/// Reports <c>using</c> on the task of an acquire, and a null check on the task of a try-acquire. The compiler accepts both,
+/// Reports <c>using</c> or <c>Dispose</c> on the task of an acquire, and a null check on the task of a try-acquire. The compiler accepts both,
 /// and the code runs without the lock.
 /// </summary>
 [DiagnosticAnalyzer(LanguageNames.CSharp)]
@@ -30,6 +30,7 @@ public sealed class MissingAwaitAnalyzer : DiagnosticAnalyzer
         context.ConfigureGeneratedCodeAnalysis(GeneratedCodeAnalysisFlags.Analyze | GeneratedCodeAnalysisFlags.ReportDiagnostics);
         context.RegisterOperationAction(AnalyzeUsing, OperationKind.Using, OperationKind.UsingDeclaration);
         context.RegisterOperationAction(AnalyzeNullCheck, OperationKind.IsPattern, OperationKind.Binary);
+        context.RegisterOperationAction(AnalyzeDispose, OperationKind.VariableDeclarator);
     }
 
     private static void AnalyzeUsing(OperationAnalysisContext context)
@@ -46,12 +47,26 @@ public sealed class MissingAwaitAnalyzer : DiagnosticAnalyzer
     {
         var value = context.Operation switch
         {
-            IIsPatternOperation { Pattern: IConstantPatternOperation or INegatedPatternOperation { Pattern: IConstantPatternOperation } } test => test.Value,
+            IIsPatternOperation test when IsNullTest(test.Pattern) => test.Value,
             IBinaryOperation { RightOperand.ConstantValue: { HasValue: true, Value: null } } comparison => comparison.LeftOperand,
             _ => null,
         };
         if (IsTaskOfLock(value) && IsTryAcquire(value)) context.ReportDiagnostic(Diagnostic.Create(Rule, value!.Syntax.GetLocation(), "the null check"));
     }
+
+    private static void AnalyzeDispose(OperationAnalysisContext context)
+    {
+        var declarator = (IVariableDeclaratorOperation)context.Operation;
+        if (declarator.Initializer?.Value is not { } value || !IsTaskOfLock(value)) return;
+        var uses = declarator.InSameMember<ILocalReferenceOperation>().Where(use => use.RefersTo(declarator.Symbol)).ToList();
+        if (uses.Count > 0 && uses.TrueForAll(Operations.OnlyDisposes)) context.ReportDiagnostic(Diagnostic.Create(Rule, value.Syntax.GetLocation(), "'Dispose'"));
+    }
+
+    private static bool IsNullTest(IPatternOperation pattern) => pattern switch
+    {
+        INegatedPatternOperation negated => IsNullTest(negated.Pattern),
+        _ => pattern is IConstantPatternOperation or IRecursivePatternOperation { PropertySubpatterns: [], DeconstructionSubpatterns: [] },
+    };
 
     // Any other task may well be null.
     private static bool IsTryAcquire(IOperation? value) => value switch
@@ -59,26 +74,19 @@ public sealed class MissingAwaitAnalyzer : DiagnosticAnalyzer
         IConversionOperation conversion => IsTryAcquire(conversion.Operand),
         IInvocationOperation call => call.TargetMethod.Name.StartsWith("TryAcquire", StringComparison.Ordinal),
         ILocalReferenceOperation { Local: var local } =>
-            !InSameMember<IAssignmentOperation>(value).Any(assignment => RefersTo(assignment.Target, local))
-            && InSameMember<IVariableDeclaratorOperation>(value).Any(declarator =>
+            !value.InSameMember<IAssignmentOperation>().Any(assignment => assignment.Target.RefersTo(local))
+            && value.InSameMember<IVariableDeclaratorOperation>().Any(declarator =>
                 SymbolEqualityComparer.Default.Equals(declarator.Symbol, local) && declarator.Initializer?.Value is IInvocationOperation call && IsTryAcquire(call)),
         _ => false,
     };
 
     private static bool IsAwaited(IVariableDeclaratorOperation declarator) =>
-        InSameMember<IAwaitOperation>(declarator).Any(awaited => awaited.Descendants().Any(part => RefersTo(part, declarator.Symbol)));
-
-    private static bool RefersTo(IOperation operation, ILocalSymbol local) =>
-        operation is ILocalReferenceOperation reference && SymbolEqualityComparer.Default.Equals(reference.Local, local);
-
-    private static IEnumerable<T> InSameMember<T>(IOperation operation) =>
-        operation.Parent is { } parent ? InSameMember<T>(parent) : operation.Descendants().OfType<T>();
+        declarator.InSameMember<IAwaitOperation>().Any(awaited => awaited.Descendants().Any(part => part.RefersTo(declarator.Symbol)));
 
     private static bool IsTaskOfLock(IOperation? value) => value switch
     {
         IConversionOperation conversion => IsTaskOfLock(conversion.Operand),
-        { Type: INamedTypeSymbol { Name: "Task", TypeArguments: [{ Name: "ILockHandle" or "ISessionlessLock" } result] } } =>
-            result.ContainingNamespace is { Name: "Holdfast", ContainingNamespace.IsGlobalNamespace: true },
+        { Type: INamedTypeSymbol { Name: "Task", TypeArguments: [{ Name: "ILockHandle" or "ISessionlessLock" } result] } } => result.IsInHoldfast(),
         _ => false,
     };
 }
