@@ -53,6 +53,19 @@ export const RENEW_OPTIONS = only('leaseMs', 'signal');
 export const SESSIONLESS_OPTIONS: Names<SessionlessOptions> =
   only('waitMs', 'signal', 'mode', 'limit', 'leaseMs', 'maxHoldMs', 'ordering', 'note', 'independent');
 
+const NO_POLLING = 'a waiter is woken without polling, so set only waitMs';
+const LIFETIME = 'the lock is renewed automatically, and maxHoldMs limits how long it may last';
+
+/** What to write for the settings of node-redlock. */
+const REDLOCK_OPTIONS = new Map([
+  ['retryCount', 'set waitMs, with 0 to try once; without it the call waits forever'],
+  ['retryDelay', NO_POLLING],
+  ['retryJitter', NO_POLLING],
+  ['duration', LIFETIME],
+  ['automaticExtensionThreshold', LIFETIME],
+  ['driftFactor', 'the daemon sets the safety margin'],
+]);
+
 const MAX_WARNINGS = 1000;
 const warned = new Set<string>();
 
@@ -83,7 +96,10 @@ export function expect(condition: boolean, message: string): void {
 /** Rejects what is no options object, and names that were meant to be an option. Warns of other unknown names. */
 export function checkOptions(options: unknown, known: Record<string, readonly string[]>): void {
   const isObject = ['[object Object]', '[object Module]'].includes(Object.prototype.toString.call(options));
-  if (!isObject) throw new InvalidArgumentError(`the options must be an object, such as {${Object.keys(known)[0]}: ...}`);
+  if (!isObject) {
+    const duration = typeof options === 'number' && Object.hasOwn(known, 'maxHoldMs') ? "; node-redlock's duration is maxHoldMs" : '';
+    throw new InvalidArgumentError(`the options must be an object, such as {${Object.keys(known)[0]}: ...}${duration}`);
+  }
   for (const [name, value] of Object.entries(options as object)) {
     if (value === undefined || Object.hasOwn(known, name)) continue;
     const unknown = `unknown option ${JSON.stringify(name)}`;
@@ -91,7 +107,8 @@ export function checkOptions(options: unknown, known: Record<string, readonly st
     expect(!Object.hasOwn(CLIENT_OPTIONS, name), `${unknown}: it is an option of new Client()`);
     const meant = nearMiss(name, known);
     expect(!meant, `${unknown}: did you mean "${meant}"?`);
-    warnOnce(`${unknown} is ignored`);
+    const advice = REDLOCK_OPTIONS.get(name);
+    warnOnce(`${unknown} is ignored${advice ? `: ${advice}` : ''}`);
   }
   if (!Object.hasOwn(known, 'signal')) return;
   const {signal} = options as {signal?: Partial<AbortSignal>};

@@ -240,6 +240,14 @@ check('an occasional lock reuses the session, which does not keep the process al
   assert.equal(second, first);
 });
 
+check("node-redlock's arguments get a message that names the equivalent", async (t) => {
+  const client = connect(t);
+  await assert.rejects(client.acquire(['redlock'], 5000), invalid(/duration is maxHoldMs/));
+  const warned = once(process, 'warning');
+  await client.withLock('redlock', {retryCount: 0}, () => {});
+  assert.match((await warned)[0].message, /"retryCount" is ignored: set waitMs/);
+});
+
 check('a blocked event loop does not fail the first connect', async (t) => {
   const options = {connectTimeoutMs: 1000, ttlMs: 2000};
   const leaders = connect(t, options).observe('vacant');

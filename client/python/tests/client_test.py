@@ -142,6 +142,12 @@ def test_a_near_miss_names_the_right_option(client, wrong, right):
             method("k", **{wrong: 1})
 
 
+@pytest.mark.parametrize(("theirs", "ours"), [("timeout", "'max_hold'"), ("blocking_timeout", "'wait'")])
+def test_an_option_of_redis_py_names_its_equivalent(client, theirs, ours):
+    with pytest.raises(TypeError, match=ours):
+        client.lock("k", **{theirs: 3600})
+
+
 def test_settings_are_checked_without_connecting(monkeypatch):
     monkeypatch.setenv("HOLDFAST_TOKEN", "17")
     holdfast.Client("locks.invalid:7420")

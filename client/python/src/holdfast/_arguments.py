@@ -30,6 +30,16 @@ _SYNONYMS = {
     "tls": "tls_ca",
 }
 
+# What to write for the options of redis-py's Lock.
+_REDIS_PY = {
+    "timeout": "redis-py's timeout, the lock's lifetime, is 'max_hold'; or did you mean 'wait', the time to wait?",
+    "blocking": "use 'wait', with 0 to try once",
+    "blocking_timeout": "use 'wait'",
+    "sleep": "a waiter is woken without polling, so only 'wait' is needed",
+    "thread_local": "any thread can release a lock; pass reentrant=False if you hand it on",
+    "raise_on_release_error": "catch LockLostError instead",
+}
+
 
 def _plain(name: str) -> str:
     return name.lower().replace("_", "").replace("-", "")
@@ -53,8 +63,9 @@ def check_names(names: Iterable[str], known: Collection[str], positional: str) -
     """`positional` is a parameter that is no option, but may have been meant."""
     for name in names:
         if name not in known:
-            meant = {"timeout": "wait", "blocking": "wait"}.get(name) if positional == "wait" else None
-            meant = meant or near_miss(name, [*known, positional])
+            if positional == "wait" and name in _REDIS_PY:
+                raise TypeError(f"unexpected keyword argument {name!r}; {_REDIS_PY[name]}")
+            meant = near_miss(name, [*known, positional])
             hint = f"; did you mean {meant!r}?" if meant and meant != name else ""
             raise TypeError(f"unexpected keyword argument {name!r}{hint}")
 

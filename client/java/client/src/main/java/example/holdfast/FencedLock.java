@@ -18,6 +18,11 @@ public interface FencedLock extends Lock {
   /** Whether this thread has locked the key and has not lost it. It reads the clock and does no I/O. */
   boolean isHeldByCurrentThread();
 
+  /** How many times this thread has locked the key without unlocking it. It is zero after a loss. */
+  default int getHoldCount() {
+    return isHeldByCurrentThread() ? 1 : 0;
+  }
+
   /**
    * This thread's fencing token; see {@link HeldLock#token}.
    *

@@ -197,7 +197,15 @@ public class HoldfastClient implements AutoCloseable {
 
   /** A read-write view. A read lock taken inside the write lock keeps the key exclusive until both are released. */
   public ReadWriteLock asReadWriteLock(String key) {
-    return new LockView.Pair(asLock(key, LockOptions.defaults().withShared()), asLock(key));
+    return asReadWriteLock(key, LockOptions.defaults());
+  }
+
+  /** As {@link #asReadWriteLock(String)}, with options for both sides. They must not set a mode. */
+  public ReadWriteLock asReadWriteLock(String key, LockOptions options) {
+    if (options.template.getModeValue() != 0) {
+      throw new InvalidArgumentException("a read-write lock's options cannot use withShared or withPermits");
+    }
+    return new LockView.Pair(asLock(key, options.withShared()), asLock(key, options));
   }
 
   /**

@@ -10,6 +10,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.Lock;
 import java.util.concurrent.locks.ReadWriteLock;
+import java.util.function.Predicate;
 
 /**
  * A key as a {@link Lock}. It has no state, so all views of a key are interchangeable. With {@code scoped}, the code
@@ -70,6 +71,13 @@ record LockView(HoldfastClient client, String key, LockOptions options, boolean 
   }
 
   @Override
+  public int getHoldCount() {
+    return isHeldByCurrentThread()
+        ? (int) client.threadLocks.get().all(key).stream().filter(own()).filter(HeldLock::isHeld).count()
+        : 0;
+  }
+
+  @Override
   public long token() {
     HeldLock lock = current().orElseThrow(this::notHeld);
     if (!isHeldByCurrentThread()) {
@@ -87,11 +95,14 @@ record LockView(HoldfastClient client, String key, LockOptions options, boolean 
     client.acquireInThread(List.of(key), options.withWait(wait), scoped).viewed = true;
   }
 
-  /** A lock without reentry may belong to an earlier task of this thread, unless a view took it. */
   private Optional<HeldLock> current() {
-    ThreadLocks own = client.threadLocks.get();
-    List<HeldLock> reenterable = own.reenterable(List.of(key));
-    return own.find(key, lock -> (lock.viewed || reenterable.contains(lock)) && covers(lock));
+    return client.threadLocks.get().find(key, own());
+  }
+
+  /** A lock without reentry may belong to an earlier task of this thread, unless a view took it. */
+  private Predicate<HeldLock> own() {
+    List<HeldLock> reenterable = client.threadLocks.get().reenterable(List.of(key));
+    return lock -> (lock.viewed || reenterable.contains(lock)) && covers(lock);
   }
 
   private boolean covers(HeldLock lock) {

@@ -106,6 +106,11 @@ final class ThreadLocks {
     return locks;
   }
 
+  /** The locks on the key that have neither been released nor expired. */
+  List<HeldLock> all(String key) {
+    return entries(key).stream().map(Entry::lock).toList();
+  }
+
   /** The innermost matching lock on the key that has not been released. */
   synchronized Optional<HeldLock> find(String key, Predicate<HeldLock> matches) {
     return byKey.getOrDefault(key, new ArrayDeque<>(0)).stream().map(Entry::lock).filter(matches).findFirst()
