@@ -55,6 +55,7 @@ class FakeDaemon(lock_pb2_grpc.LockServiceServicer):  # type: ignore[misc]
     def __init__(self, listen: str = "127.0.0.1:0", credentials: Any = None) -> None:
         self.id = str(uuid.uuid4())
         self.features = {"resume", "detach", "health"}
+        self.direct = False
         self.probe_responses: list[str] = []  # health statuses, or TOO_OLD; without any, a probe is refused
         self.ignores: set[str] = set()  # `open`, `close`, kinds of commands and unary methods
         self.replies: dict[str, list[dict[str, Any]]] = {}  # by kind of command: the next ones, instead of success
@@ -171,7 +172,7 @@ class FakeDaemon(lock_pb2_grpc.LockServiceServicer):  # type: ignore[misc]
                  "fencing_token": 1, "hold_count": 1, "lease": MINUTE, "safety_margin": MARGIN} for hold in request.resume.holds]
         return {"session_id": request.resume.session_id or str(uuid.uuid4()), "resume_secret": b"secret", "daemon_id": self.id,
                 "ttl": request.ttl if request.HasField("ttl") else {"seconds": 10}, "lease": MINUTE, "safety_margin": MARGIN,
-                "max_wait": {"seconds": 86_400}, "max_commands_per_message": 4096, "store_id": b"store", "kept": kept,
+                "max_wait": {"seconds": 86_400}, "max_commands_per_message": 4096, "store_id": b"store", "kept": kept, "direct": self.direct,
                 "features": sorted(self.features.intersection(request.features))}
 
     def _run(self, call: Call, command: Any) -> None:

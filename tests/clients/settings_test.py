@@ -76,3 +76,40 @@ def test_four_fifths_of_the_default_max_hold_get_one_warning(own_driver, stack, 
         client.call("release", key)  # there was still time
     (warning,) = max_hold_warnings(own_driver)
     assert "surprised-" in warning
+
+
+@pytest.mark.rows("Max hold")
+@pytest.mark.parametrize("max_hold_s", [7, 0])
+def test_a_clients_max_hold_is_the_default_of_its_locks(connect, fake, max_hold_s):
+    daemon = fake()
+    client = connect(daemon.address, max_hold_ms=max_hold_s * 1000)
+    client.call("acquire", "default")
+    client.call("acquire", "own", max_hold_ms=9000)
+    client.call("campaign", "election", value="a")
+    client.call("acquire_sessionless", "sessionless")
+    requests = [*(one for call in daemon.called("Session") for one in call.commands("acquire")), *daemon.called("Acquire")[0].requests]
+    assert {request.key: request.max_hold.seconds for request in requests if request.HasField("max_hold")} == {
+        "default": max_hold_s, "own": 9, "election": 0, "sessionless": max_hold_s}
+
+
+def test_a_session_that_is_too_large_to_move_gets_one_warning(own_driver, fake):
+    def warnings():
+        return [line for line in own_driver.log.read_text().splitlines() if "4,096" in line]
+
+    client = own_driver.connect(fake().address, ttl_ms=60_000)
+    for lock in range(256):
+        client.call("acquire", *(f"{lock}/{key}" for key in range(16)))
+    stays(lambda: not warnings(), 0.3, "4,096 holds can move")
+    for key in ("one more", "another"):
+        client.call("acquire", key)
+    until(warnings, TIMEOUT, "the warning")
+    stays(lambda: len(warnings()) == 1, 0.3, "there is one warning")
+
+
+@pytest.mark.rows("Address")
+def test_a_unix_address_may_have_a_single_slash(connect, fake, folder):
+    daemon = fake(f"unix://{folder}/socket")
+    client = connect(f"unix:{folder}/socket")
+    client.call("acquire", "k")
+    assert not client.call("inspect", "k")["locked"]
+    assert daemon.stream_of("k").open.process.socket_inode == pathlib.Path(folder, "socket").stat().st_ino

@@ -179,6 +179,7 @@ Response Connect(const json& request) {
       .token_file = request.value("token_file", ""),
       .background_release = request.value("background_release", false),
       .release_on_disconnect = request.value("release_on_disconnect", false),
+      .max_hold = Millis(request, "max_hold_ms"),
   });
   if (!client.ok()) return client.status();
   clients.Put(request["client"], *std::move(client));

@@ -71,6 +71,7 @@ internal sealed class Driver
             ClientName = r["name"],
             Ttl = r.Time("ttl"),
             ReconnectGrace = r.Time("reconnect_grace"),
+            MaxHold = r.Time("max_hold"),
             TlsCa = r["tls_ca"],
             TlsCert = r["tls_cert"],
             TlsKey = r["tls_key"],

@@ -138,8 +138,12 @@ func connect(r object) error {
 	if r["ttl_ms"] == 0.0 {
 		ttl = holdfast.NoTTL
 	}
+	maxHold := r.millis("max_hold_ms")
+	if r["max_hold_ms"] == 0.0 {
+		maxHold = holdfast.NoMaxHold
+	}
 	client, err := holdfast.New(holdfast.Config{
-		Addresses: r.texts("addresses"), Namespace: r.text("namespace"), Name: r.text("name"), TTL: ttl,
+		Addresses: r.texts("addresses"), Namespace: r.text("namespace"), Name: r.text("name"), TTL: ttl, MaxHold: maxHold,
 		ReconnectGrace: r.millis("reconnect_grace_ms"), ConnectTimeout: r.millis("connect_timeout_ms"),
 		TLSCA: r.text("tls_ca"), TLSCert: r.text("tls_cert"), TLSKey: r.text("tls_key"),
 		TLSServerName: r.text("tls_server_name"), Token: r.text("token"), TokenFile: r.text("token_file"),
@@ -188,6 +192,11 @@ func cancellable(ctx context.Context, r object) (context.Context, context.Cancel
 	ctx, cancel := context.WithCancel(ctx)
 	if r["cancel_after_us"] != nil {
 		time.AfterFunc(time.Duration(r.number("cancel_after_us"))*time.Microsecond, cancel)
+	}
+	if r["deadline_ms"] != nil {
+		limited, stop := context.WithTimeout(ctx, r.millis("deadline_ms"))
+		context.AfterFunc(limited, stop)
+		return limited, cancel
 	}
 	return ctx, cancel
 }

@@ -213,6 +213,7 @@ public final class Driver {
     ifSet("name", builder::name);
     ifSet("namespace", builder::namespace);
     ifMillis("ttl_ms", builder::ttl);
+    ifMillis("max_hold_ms", builder::maxHold);
     ifMillis("reconnect_grace_ms", builder::reconnectGrace);
     ifMillis("connect_timeout_ms", builder::connectTimeout);
     ifSet("tls_ca", path -> builder.tlsCa(Path.of(path)));

@@ -51,7 +51,7 @@ const operations = {
       address: r.addresses, namespace: r.namespace, name: r.name, ttlMs: r.ttl_ms, reconnectGraceMs: r.reconnect_grace_ms,
       connectTimeoutMs: r.connect_timeout_ms, authToken: r.token, authTokenFile: r.token_file,
       tls: r.tls_ca && {ca: r.tls_ca, cert: r.tls_cert, key: r.tls_key, serverName: r.tls_server_name},
-      backgroundRelease: r.background_release, releaseOnDisconnect: r.release_on_disconnect, ...r.extra,
+      backgroundRelease: r.background_release, releaseOnDisconnect: r.release_on_disconnect, maxHoldMs: r.max_hold_ms, ...r.extra,
     }));
   },
   close: (_, client) => client.close(),
