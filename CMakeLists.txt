@@ -4,7 +4,8 @@ file(STRINGS VERSION version)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS VERSION)
 project(holdfast VERSION ${version} LANGUAGES C CXX)
 
-option(HOLDFAST_CLIENT_ONLY "Build and install only the C++ client library" OFF)
+string(COMPARE EQUAL ${PROJECT_IS_TOP_LEVEL} OFF is_subproject)
+option(HOLDFAST_CLIENT_ONLY "Build and install only the C++ client library" ${is_subproject})
 if(HOLDFAST_CLIENT_ONLY)
   set(CMAKE_POSITION_INDEPENDENT_CODE ON) # for users who link it into a shared library
 endif()
@@ -16,7 +17,7 @@ option(HOLDFAST_WERROR "Treat warnings as errors" $ENV{HOLDFAST_WERROR})
 option(HOLDFAST_REQUIRE_ALL "Fail instead of leaving out a part whose library is missing" OFF)
 option(HOLDFAST_STATIC_CLI "Build only the command line, with no shared library" OFF)
 
-list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/cmake)
+list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/cmake)
 include(HoldfastCompiler)
 include(HoldfastHardening)
 include(HoldfastDependencies)

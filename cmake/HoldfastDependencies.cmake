@@ -73,7 +73,7 @@ holdfast_optional(POSTGRES "the PostgreSQL store (needs libpq 14)" libpq_FOUND)
 
 # Debian 12's hiredis is too old: scripts/build-hiredis makes a newer one there.
 if(NOT HOLDFAST_CONDA_PREFIX AND NOT CMAKE_CROSSCOMPILING)
-  set(ENV{PKG_CONFIG_PATH} "${CMAKE_SOURCE_DIR}/.deps/hiredis/lib/pkgconfig:$ENV{PKG_CONFIG_PATH}")
+  set(ENV{PKG_CONFIG_PATH} "${PROJECT_SOURCE_DIR}/.deps/hiredis/lib/pkgconfig:$ENV{PKG_CONFIG_PATH}")
 endif()
 pkg_check_modules(hiredis IMPORTED_TARGET hiredis>=1.2.0)
 holdfast_find_library(hiredis_tls hiredis/hiredis_ssl.h hiredis_ssl)
@@ -107,7 +107,7 @@ if(NOT HOLDFAST_SANITIZE AND NOT HOLDFAST_SANITIZE_THREADS) # the sanitizers hav
   endif()
 endif()
 
-configure_file(${CMAKE_CURRENT_LIST_DIR}/build_features.h.in ${CMAKE_BINARY_DIR}/generated/build_features.h)
+configure_file(${CMAKE_CURRENT_LIST_DIR}/build_features.h.in ${PROJECT_BINARY_DIR}/generated/build_features.h)
 
 if(HOLDFAST_TESTS)
   find_package(GTest CONFIG)

@@ -47,7 +47,7 @@ function(embed_files target)
   if(NOT ARG_FILES OR type STREQUAL INTERFACE_LIBRARY)
     return()
   endif()
-  set(out ${CMAKE_BINARY_DIR}/generated)
+  set(out ${PROJECT_BINARY_DIR}/generated)
   string(REGEX REPLACE "\\.h$" ".cc" source ${ARG_HEADER})
   list(SORT ARG_FILES)
   add_custom_command(

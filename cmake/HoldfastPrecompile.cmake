@@ -26,7 +26,7 @@ function(holdfast_precompile name)
   endif()
 
   if(NOT TARGET ${owner})
-    set(source ${CMAKE_BINARY_DIR}/generated/${owner}.cc)
+    set(source ${PROJECT_BINARY_DIR}/generated/${owner}.cc)
     file(CONFIGURE OUTPUT ${source} CONTENT "")
     add_library(${owner} OBJECT EXCLUDE_FROM_ALL ${source})
     target_link_libraries(${owner} PRIVATE ${libraries})

@@ -12,7 +12,7 @@ function(holdfast_proto_library name)
     return()
   endif()
 
-  set(out ${CMAKE_BINARY_DIR}/generated/proto)
+  set(out ${PROJECT_BINARY_DIR}/generated/proto)
   file(MAKE_DIRECTORY ${out})
   set(sources)
   set(stubs)
@@ -52,15 +52,15 @@ endfunction()
 # C++ messages of a .proto file of the calling folder, compiled into the library NAME, which alone can include
 # them, by the file's path in the repository: "src/store/memory/record.pb.h".
 function(holdfast_private_messages name proto)
-  set(out ${CMAKE_BINARY_DIR}/generated/private)
+  set(out ${PROJECT_BINARY_DIR}/generated/private)
   file(MAKE_DIRECTORY ${out})
-  file(RELATIVE_PATH path ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/${proto})
+  file(RELATIVE_PATH path ${PROJECT_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/${proto})
   string(REGEX REPLACE "\\.proto$" "" stem ${path})
   set(generated ${out}/${stem}.pb.cc ${out}/${stem}.pb.h)
   add_custom_command(
     OUTPUT ${generated}
-    COMMAND protobuf::protoc -I ${CMAKE_SOURCE_DIR} --cpp_out=${out} ${CMAKE_SOURCE_DIR}/${path}
-    DEPENDS ${CMAKE_SOURCE_DIR}/${path}
+    COMMAND protobuf::protoc -I ${PROJECT_SOURCE_DIR} --cpp_out=${out} ${PROJECT_SOURCE_DIR}/${path}
+    DEPENDS ${PROJECT_SOURCE_DIR}/${path}
     VERBATIM)
   set_source_files_properties(${generated} PROPERTIES COMPILE_OPTIONS -w)
   holdfast_optimise(${path} ${generated})

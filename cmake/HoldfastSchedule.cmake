@@ -5,7 +5,7 @@
 # Prefix for tests that only compute. They use the processor time that the others leave, and so need a long timeout.
 set(HOLDFAST_LOW_PRIORITY nice -n 19)
 
-set(schedule ${CMAKE_SOURCE_DIR}/tests/schedule.txt)
+set(schedule ${PROJECT_SOURCE_DIR}/tests/schedule.txt)
 if(EXISTS ${schedule}) # the image is built without it
   set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${schedule})
   file(STRINGS ${schedule} HOLDFAST_SCHEDULE REGEX "^[^#]")

@@ -5,7 +5,7 @@
 include(HoldfastSchedule)
 
 if(NOT HOLDFAST_TESTED_BIN) # scripts/check-release names the archive's programs
-  set(HOLDFAST_TESTED_BIN ${CMAKE_BINARY_DIR}/bin)
+  set(HOLDFAST_TESTED_BIN ${PROJECT_BINARY_DIR}/bin)
 endif()
 
 # holdfast_library(NAME [RECURSE] [EXCLUDE file...] [DEPS target...])
@@ -45,7 +45,7 @@ function(holdfast_program name)
     return()
   endif()
   add_executable(${name} ${source})
-  file(RELATIVE_PATH path ${CMAKE_SOURCE_DIR} ${source})
+  file(RELATIVE_PATH path ${PROJECT_SOURCE_DIR} ${source})
   holdfast_optimise(${path} ${source})
   target_link_libraries(${name} PRIVATE ${ARG_DEPS} holdfast_options)
   holdfast_precompile(${name} ${ARG_DEPS})
@@ -70,7 +70,7 @@ function(holdfast_test name)
   endif()
   holdfast_unity_sources(units ${name} ${ARG_SOURCES})
   add_executable(${name} ${units})
-  set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin/tests)
+  set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/bin/tests)
   target_link_libraries(${name} PRIVATE ${ARG_DEPS} holdfast_options test_main GTest::gmock)
   # Only the simulator runs long enough to repay optimisation.
   if(ARG_LABEL STREQUAL sim)
@@ -112,7 +112,7 @@ function(holdfast_test_properties name)
   set_tests_properties(${name} PROPERTIES
     LABELS "${ARG_LABEL}"
     TIMEOUT ${ARG_TIMEOUT}
-    ENVIRONMENT "HOLDFAST_ROOT=${CMAKE_SOURCE_DIR};HOLDFAST_BIN=${HOLDFAST_TESTED_BIN};${ARG_ENVIRONMENT}")
+    ENVIRONMENT "HOLDFAST_ROOT=${PROJECT_SOURCE_DIR};HOLDFAST_BIN=${HOLDFAST_TESTED_BIN};${ARG_ENVIRONMENT}")
   holdfast_schedule(${name})
 endfunction()
 
@@ -125,7 +125,7 @@ function(holdfast_bench name)
     return()
   endif()
   add_executable(${name} EXCLUDE_FROM_ALL ${ARG_SOURCES})
-  set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin/bench)
+  set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/bin/bench)
   target_link_libraries(${name} PRIVATE ${ARG_DEPS} holdfast_options)
   holdfast_precompile(${name} ${ARG_DEPS})
 endfunction()

@@ -24,7 +24,7 @@ function(holdfast_unity_sources result target)
   set(groups)
   foreach(source IN LISTS ARGN)
     get_filename_component(source ${source} ABSOLUTE)
-    file(RELATIVE_PATH path ${CMAKE_SOURCE_DIR} ${source})
+    file(RELATIVE_PATH path ${PROJECT_SOURCE_DIR} ${source})
     # linux/tcp.h conflicts with libc's tcp.h.
     file(STRINGS ${source} separate REGEX "^#include <linux/tcp" LIMIT_COUNT 1)
     if(separate OR (HOLDFAST_SEPARATE AND path MATCHES "${HOLDFAST_SEPARATE}"))

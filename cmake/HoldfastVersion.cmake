@@ -30,9 +30,9 @@ const char* holdfast::VersionAndCommit() { return "@VERSION@ (commit @commit@)";
   return()
 endif()
 
-set(version_source ${CMAKE_BINARY_DIR}/generated/version.cc)
+set(version_source ${PROJECT_BINARY_DIR}/generated/version.cc)
 add_custom_target(holdfast_commit
-  COMMAND ${CMAKE_COMMAND} -DSOURCE=${CMAKE_SOURCE_DIR} -DVERSION=${PROJECT_VERSION} -DOUTPUT=${version_source}
+  COMMAND ${CMAKE_COMMAND} -DSOURCE=${PROJECT_SOURCE_DIR} -DVERSION=${PROJECT_VERSION} -DOUTPUT=${version_source}
           -P ${CMAKE_CURRENT_LIST_FILE}
   BYPRODUCTS ${version_source}
   COMMENT "Looking up the commit"

@@ -3,7 +3,11 @@ holdfast_library(holdfast_lock DEPS holdfast_client)
 target_include_directories(holdfast_lock PUBLIC include)
 add_subdirectory(testing)
 
-if(HOLDFAST_CLIENT_ONLY)
+if(NOT PROJECT_IS_TOP_LEVEL) # the names that the installed package has
+  target_compile_features(holdfast_lock INTERFACE cxx_std_20)
+  add_library(holdfast::holdfast ALIAS holdfast_lock)
+  add_library(holdfast::testing ALIAS holdfast_testing)
+elseif(HOLDFAST_CLIENT_ONLY)
   include(CMakePackageConfigHelpers)
   include(GNUInstallDirs)
   set(package_dir ${CMAKE_INSTALL_LIBDIR}/cmake/holdfast)

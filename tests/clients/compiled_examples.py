@@ -191,6 +191,9 @@ def cpp(folder):
     for i, body in enumerate(fragments):
         run_fragment(body, f"out/fragments {i}", folder)
     assert "[  PASSED  ] 3 tests" in run_tests("out/tests", folder)
+    # As a subproject. Compiling the library again would show nothing new, so only the application is compiled.
+    write(folder / "CMakeLists.txt", CPP_PROJECT % f"add_subdirectory({ROOT} holdfast)\ntarget_link_libraries(app PRIVATE holdfast::holdfast)")
+    shell("cmake -B sub; cmake --build sub --target CMakeFiles/app.dir/main.cc.o", folder, **env)
 
 
 DOTNET_PROJECT = """<Project Sdk="Microsoft.NET.Sdk.Web"><PropertyGroup><TargetFramework>net10.0</TargetFramework>
