@@ -18,6 +18,10 @@ namespace v1alpha = grpc::reflection::v1alpha;
 using google::protobuf::DescriptorPool;
 using google::protobuf::FileDescriptor;
 
+// The file of v1 has no messages, so without this reference the linker leaves its descriptor out.
+[[gnu::used]] const void* const kV1Descriptor =
+    &descriptor_table_grpc_2freflection_2fv1_2freflection_2eproto;
+
 void AddWithImports(const FileDescriptor& file, std::set<const FileDescriptor*>& seen,
                     v1alpha::FileDescriptorResponse& to) {
   if (!seen.insert(&file).second) return;

@@ -25,9 +25,10 @@ def check(address, service=""):
     return _STATES[answer[1] if answer else 0]  # field 1: the state
 
 
-def reflected(address, version="v1alpha"):
-    """What the reflection service answers to the question which services there are."""
+def reflected(address, version="v1alpha", symbol=None):
+    """What the reflection service answers to the question which services there are, or which file has `symbol`."""
+    request = b"\x3a\x00" if symbol is None else b"\x22" + bytes([len(symbol)]) + symbol  # list_services, file_containing_symbol
     with channel_to(address) as channel:
         method = f"/grpc.reflection.{version}.ServerReflection/ServerReflectionInfo"
-        call = channel.stream_stream(method, _same, _same)(iter([b"\x3a\x00"]), timeout=5)  # list_services: ""
+        call = channel.stream_stream(method, _same, _same)(iter([request]), timeout=5)
         return b"".join(call)

@@ -162,4 +162,5 @@ if RUST:
         assert rival.wait() != 0 and "Aborted" in rival.err.wait_end() and "BUSY" in rival.err.text()
         assert (run("ReleaseHold", HANDLE=handle).wait(), holder.wait()) == (0, 0)
         assert run("call Acquire").wait() == 0
+        assert stack.enter_context(Program(["grpcurl", "-plaintext", daemon.address, "describe"])).wait() == 0
         assert stack.enter_context(UnaryClient(daemon.address)).inspect("report").free

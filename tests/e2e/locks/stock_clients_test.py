@@ -9,7 +9,7 @@ from contextlib import closing
 
 import grpc
 import pytest
-from google.protobuf import any_pb2, duration_pb2, empty_pb2
+from google.protobuf import any_pb2, descriptor_pb2, duration_pb2, empty_pb2
 from holdfast.v1 import lock_pb2, lock_pb2_grpc, requests_pb2
 
 from framework import health
@@ -172,3 +172,16 @@ def test_a_hold_reports_its_terms_and_refusals(stack, memory):
 def test_reflection_lists_the_services(stack, memory, version):
     listed = health.reflected(stack.enter_context(Daemon(memory)).address, version)
     assert b"holdfast.v1.LockService" in listed and b"grpc.reflection.v1.ServerReflection" in listed
+
+
+@pytest.mark.parametrize("version", ["v1", "v1alpha"])
+def test_reflection_describes_each_service_that_it_lists(stack, memory, version):
+    files_field, services_field = 4, 6
+    address = stack.enter_context(Daemon(memory)).address
+    listed = fields_of(fields_of(health.reflected(address, version))[services_field][0])[1]
+    assert len(listed) == 5
+    for name in (fields_of(service)[1][0] for service in listed):
+        response = fields_of(health.reflected(address, version, name))
+        assert files_field in response, name
+        files = map(descriptor_pb2.FileDescriptorProto.FromString, fields_of(response[files_field][0])[1])
+        assert name.decode() in [f"{file.package}.{service.name}" for file in files for service in file.service]
