@@ -240,7 +240,10 @@ void EngineLoop::Impl::EndAllStreams() {
 
 void EngineLoop::Impl::NoticeServing(BootTime now) {
   const engine::EngineStatus status = engine_.status();
-  const bool routable = CheckRoutable(status, silence_->IsSilent(now), probe_->refusing()).ok();
+  const bool silent = silence_->IsSilent(now);
+  const bool routable = CheckRoutable(status, silent, probe_->refusing()).ok();
+  if (silent && routable_ == true)
+    LogWarn("the store does not respond; health checks fail until it does");
   if (std::exchange(routable_, routable) != routable && hooks_.on_routable)
     hooks_.on_routable(routable);
   const bool serving = routable && status.grace_until <= now && !probe_->awaits_first_grant();

@@ -130,6 +130,7 @@ def test_an_idle_daemon_is_unhealthy_while_its_store_is_silent(stack, redis_serv
     assert (daemon.health(BALANCER), api.send("health", None).wait().outcome) == ("NOT_SERVING", (503, "STORE_UNREACHABLE"))
     assert "[-]store failed: the store does not respond" in fetch(f"{daemon.admin}/readyz").text
     assert fetch(f"{daemon.admin}/readyz?exclude=store").status == 200
+    daemon.log.wait_for("the store does not respond")
     redis_server.go_on()
     daemon.wait_serving()
     assert (daemon.health(BALANCER), fetch(f"{daemon.admin}/readyz").status) == ("SERVING", 200)
