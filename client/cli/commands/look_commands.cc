@@ -24,6 +24,9 @@ using nlohmann::json;
 // A key that nobody uses, to ask the store something.
 constexpr char kProbeKey[] = "holdfast-ping";
 
+// For each question about the cause. With a silent store, the daemon would not respond.
+constexpr absl::Duration kProbeTimeout = absl::Seconds(2);
+
 constexpr absl::Duration kListTimeout = absl::Minutes(1);
 
 // Unless `all` events are wanted, only a loss that is the latest end of a hold is shown.
@@ -133,7 +136,12 @@ int Execute(const GlobalOptions& global, const PingOptions& /*options*/) {
 
   absl::Status why;
   if (!*serving) {
-    why = WhyNotServing(client);
+    client::Client probe(*channel, kProbeTimeout);
+    why = WhyNotServing(probe);
+    if (absl::IsDeadlineExceeded(why)) {
+      why = Fail(Reason::kStoreUnreachable, "",
+                 "the store did not respond within " + absl::FormatDuration(kProbeTimeout));
+    }
     // It may have begun to serve in between.
     if (why.ok()) why = absl::UnknownError("the daemon reported that it is not serving; try again");
     if (ExitCodeOf(why) == kExitDenied) {

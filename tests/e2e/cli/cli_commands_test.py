@@ -13,7 +13,7 @@ from framework.cli import HOLDFAST, holdfast
 from framework.daemon import Daemon
 from framework.redis_server import RedisServer
 from framework.shared_daemon import daemon, folder, session  # noqa: F401
-from framework.waiting import TIMEOUT
+from framework.waiting import TIMEOUT, until
 
 
 def as_json(ran):
@@ -149,6 +149,18 @@ def test_ping_says_how_long_a_grace_period_lasts(folder):
         assert 0 < answer["retry_after_ms"] <= 20_000
         run = holdfast(young.address, "run", "k", "--wait=0", "--", "echo", "ran")
         assert run.returncode == 69 and "grace period" in run.stderr and run.stdout == ""
+
+
+def test_ping_does_not_wait_for_a_silent_store(folder):
+    # The daemon's connection to the store times out only after a minute.
+    with RedisServer(f"{folder}/silent") as server, Daemon(server.url, "--no-grace", "--max-lease=5m") as cut_off:
+        server.stop()
+        until(lambda: cut_off.health() == "NOT_SERVING", 30, "the silence is noticed")
+        ran = holdfast(cut_off.address, "ping", "--json")
+        server.go_on()
+    answer = json.loads(ran.stdout)
+    assert (ran.returncode, answer["serving"], answer["reason"]) == (69, False, "STORE_UNREACHABLE")
+    assert "the store did not respond within 2s" in answer["message"]
 
 
 def test_an_error_as_json_names_code_reason_and_field(daemon):
