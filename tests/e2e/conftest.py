@@ -2,6 +2,7 @@
 """Fixtures: every test has daemons and an empty store of its own, and none is left behind."""
 
 import contextlib
+import resource
 import tempfile
 
 import pytest
@@ -27,6 +28,13 @@ def store(request):
     if request.param == "memory":
         return request.getfixturevalue("memory")
     return request.getfixturevalue("redis_server").url
+
+
+@pytest.fixture(scope="session", autouse=True)
+def many_files():
+    """A worker runs hundreds of cases, and keeps ports reserved for them. The usual soft limit leaves too few for a crowd."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, 8192)), hard))
 
 
 @pytest.fixture(scope="session", autouse=True)

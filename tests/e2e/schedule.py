@@ -36,5 +36,5 @@ def pytest_collection_modifyitems(items):
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_xdist_auto_num_workers():
-    """Most cases wait, so a core serves three workers. JOBS is the Makefile's, by default seven for each core."""
-    return max(1, 3 * int(os.environ.get("JOBS", 7 * len(os.sched_getaffinity(0)))) // 7)
+    """Most cases wait, so there are more workers than cores. JOBS is the Makefile's, by default seven for each core."""
+    return max(1, int(os.environ.get("JOBS", 7 * len(os.sched_getaffinity(0)))) // 2)

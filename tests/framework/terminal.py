@@ -3,14 +3,13 @@
 
 import fcntl
 import os
-import select
 import struct
 import subprocess
 import termios
 
 import pyte
 
-from framework.waiting import TIMEOUT, boot_now
+from framework.waiting import TIMEOUT, boot_now, readable
 
 
 class Terminal:
@@ -40,7 +39,7 @@ class Terminal:
         deadline = boot_now() + within
         while not is_there(text := "\n".join(line.rstrip() for line in self._screen.display)):
             assert boot_now() < deadline, f"the screen stays:\n{text}"
-            while select.select([self._master], [], [], 0.02)[0] and boot_now() < deadline:
+            while readable([self._master], 0.02) and boot_now() < deadline:
                 data = os.read(self._master, 65536)
                 self.output += data
                 self._stream.feed(data)

@@ -47,6 +47,14 @@ def stays(condition, during, what):
         _never.wait(_POLL)
 
 
+def readable(files, within):
+    """How many of them can be read, once any can. Unlike select(), it works in a process with many open files."""
+    poll = select.poll()
+    for file in files:
+        poll.register(file, select.POLLIN)
+    return len(poll.poll(1000 * within))
+
+
 def process_ends(pid, within):
     """Waits for a process that need not be a child of ours; returns whether it ended in time."""
     try:
@@ -54,6 +62,6 @@ def process_ends(pid, within):
     except ProcessLookupError:
         return True
     try:
-        return bool(select.select([fd], [], [], within)[0])
+        return bool(readable([fd], within))
     finally:
         os.close(fd)

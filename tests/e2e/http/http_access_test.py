@@ -3,7 +3,6 @@
 
 import json
 import os
-import select
 import signal
 import ssl
 from contextlib import ExitStack
@@ -13,7 +12,7 @@ import pytest
 from framework.access import Caller, PolicyFile, audit_lines, by_token, rule, token_of
 from framework.certificates import Authority, put
 from framework.http_api import Api, Json, is_asleep
-from framework.waiting import TIMEOUT, until
+from framework.waiting import TIMEOUT, readable, until
 
 OK = (200, None)
 DENIED = (403, "PERMISSION_DENIED")
@@ -96,7 +95,7 @@ def test_an_unfinished_handshake_takes_no_cpu_and_can_go_on(stack: ExitStack, me
     with pytest.raises(ssl.SSLWantReadError):
         connection.do_handshake()
     api.daemon.program.go_on()
-    assert select.select([connection], [], [], TIMEOUT)[0]
+    assert readable([connection], TIMEOUT)
     until(lambda: all(is_asleep(api.daemon) for _ in range(20)), 4, "no thread spins")
     connection.settimeout(TIMEOUT)
     connection.do_handshake()

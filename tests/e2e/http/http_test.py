@@ -7,7 +7,6 @@ import json
 import os
 import pathlib
 import re
-import select
 import signal
 import socket
 import subprocess
@@ -26,7 +25,7 @@ from framework.http_api import DOCUMENT, Api, Call
 from framework.redis_server import RedisServer
 from framework.relay import Relay
 from framework.unary_client import UnaryClient
-from framework.waiting import TIMEOUT, boot_now, boot_to, until
+from framework.waiting import TIMEOUT, boot_now, boot_to, readable, until
 
 ROOT = DOCUMENT.parents[2]
 OK = (200, None)
@@ -181,7 +180,7 @@ def test_oversized_and_trickling_requests_are_refused_before_their_end(stack: Ex
     assert api.send("acquire", b"ffff\r\n" + b" " * 20_000, {"Content-Length": None, "Transfer-Encoding": "chunked"}).wait().outcome[0] == 413
     headers = Call(api.connect(), "/v1/acquire", b"POST /v1/acquire HTTP/1.1\r\nHo")
     body = api.send("acquire", b"{", {"Content-Length": 100})
-    while not select.select([body.socket], [], [], 0.2)[0]:
+    while not readable([body.socket], 0.2):
         body.socket.send(b" ")
     assert (body.wait().outcome[0], headers.wait().outcome[0]) == (408, 408)
     assert "body" in body.body["detail"] and "headers" in headers.body["detail"]

@@ -3,7 +3,6 @@
 
 import json
 import os
-import resource
 import shutil
 import socket
 import stat
@@ -50,13 +49,7 @@ def test_it_can_be_tied_to_its_standard_input(tmp_path):
 
 
 def test_more_connections_than_the_soft_limit_of_files_leave_it_serving(memory):
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (64, hard))
-    try:
-        daemon = Daemon(memory)
-    finally:
-        resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
-    with daemon:
+    with Daemon(memory, wrapper=["prlimit", "--nofile=64:"]) as daemon:
         host, port = daemon.address.rsplit(":", 1)
         idle = [socket.create_connection((host, int(port))) for _ in range(200)]
         with UnaryClient(daemon.address) as client:

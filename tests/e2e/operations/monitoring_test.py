@@ -3,7 +3,6 @@
 
 import pathlib
 import re
-import select
 import signal
 import socket
 import subprocess
@@ -21,7 +20,7 @@ from framework.raw_session import RawSession
 from framework.redis_server import RedisServer
 from framework.requests import Refused, outcome
 from framework.unary_client import UnaryClient
-from framework.waiting import TIMEOUT, boot_now, boot_to, until
+from framework.waiting import TIMEOUT, boot_now, boot_to, readable, until
 
 PROBES = ("livez", "startupz", "readyz?exclude=store", "readyz")
 
@@ -132,7 +131,7 @@ def test_trickling_requests_keep_no_probe_out_and_are_ended(daemon, beginning):
             for connection in slow:
                 with suppress(ConnectionError):
                     connection.send(b"a")
-            return len(select.select(slow, [], [], 0)[0]) == len(slow)
+            return readable(slow, 0) == len(slow)
 
         until(all_ended, 18, "the deadline ends all of them")
 

@@ -6,9 +6,11 @@ import subprocess
 
 import pytest
 
+from framework.daemon import BIN
+
 
 def configure(*flags, **variables):
-    command = [os.environ["HOLDFAST_BIN"] + "/holdfastd", "--print-config", *flags]
+    command = [f"{BIN}/holdfastd", "--print-config", *flags]
     done = subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
     return done.returncode, done.stdout + done.stderr
 

@@ -24,9 +24,13 @@ TTL = 2
 # Without the bound on unsent bytes it is 1 GiB and more. What is asked before the first answers are there counts too.
 GROWTH_KB = 80_000
 KEPT_KB = 30_000
-# Here the daemon's memory is measured, not what AddressSanitizer keeps of it to find faults, as it does in all other tests.
-os.environ.setdefault("ASAN_OPTIONS", "quarantine_size_mb=0:thread_local_quarantine_size_kb=0:max_redzone=16:"
-                                      "malloc_context_size=0:allocator_release_to_os_interval_ms=0")
+
+
+@pytest.fixture(autouse=True)
+def plain_heap(monkeypatch):
+    """Here the daemon's memory is measured, not what AddressSanitizer keeps of it to find faults, as it does in all other tests."""
+    monkeypatch.setenv("ASAN_OPTIONS", os.environ.get("ASAN_OPTIONS", "quarantine_size_mb=0:thread_local_quarantine_size_kb=0:max_redzone=16:"
+                                                      "malloc_context_size=0:allocator_release_to_os_interval_ms=0"))
 
 
 def rss_kb(daemon):
