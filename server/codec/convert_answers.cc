@@ -80,7 +80,7 @@ v1::WatchEventKind KindOf(KeyNews::Kind kind) {
 }
 
 static_assert(int{v1::HistoryEventKind_MAX} ==
-              static_cast<int>(engine::HistoryEvent::Kind::kGracePeriod));
+              static_cast<int>(engine::HistoryEvent::Kind::kRefused));
 
 template <typename Message>
 void SetNoteAndTrace(absl::string_view stored, Message& to) {

@@ -9,7 +9,12 @@ namespace holdfast {
 
 inline constexpr const char* kDetachFeature = "detach";
 inline constexpr const char* kHealthFeature = "health";
+inline constexpr const char* kReleaseAtExitFeature = "release-at-exit";
 inline constexpr const char* kResumeFeature = "resume";
+
+// The client names of the sessions whose locks the daemon records as jobs.
+inline constexpr const char* kRunClientName = "holdfast run";
+inline constexpr const char* kHoldClientName = "holdfast hold";
 
 // With kHealthFeature: the time between two `health` events of a resume that waits for the store.
 inline constexpr absl::Duration kResumeProgressInterval = absl::Milliseconds(500);

@@ -147,6 +147,9 @@ struct AcquireOp : HoldTerms {
   SharedText op_id;
   // The age of a hold that this request restores or copies. The new hold continues it.
   absl::Duration held_for;
+  // PERMIT: the limit need not be the key's. The request joins while fewer permits are taken than
+  // its own limit, which then becomes the key's. A re-entry or a reclaim leaves the key's limit.
+  bool own_limit = false;
 
   // Null if it is another operation.
   template <typename Kind>

@@ -25,6 +25,7 @@ struct HistoryEvent {
     kStoreUp = 8,
     kStoreDataLoss = 9,
     kGracePeriod = 10,
+    kRefused = 11,
   };
 
   Kind kind = Kind::kGranted;

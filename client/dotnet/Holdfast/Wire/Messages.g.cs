@@ -111,6 +111,7 @@ internal enum HistoryEventKind
     StoreUp = 8,
     StoreDataLoss = 9,
     GracePeriod = 10,
+    Refused = 11,
 }
 
 internal enum LossReason
@@ -705,6 +706,9 @@ internal sealed partial class HistoryEvent : IMessage
     public TimeSpan? HeldFor { get; set; }
     public string Principal { get; set; } = "";
     public ClientInfo? Client { get; set; }
+    public JobResult? Result { get; set; }
+    public NotAcquiredReason NotAcquiredReason { get; set; }
+    public ErrorReason ErrorReason { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, (ulong)Kind);
         writer.Write(2, Age);
@@ -718,6 +722,9 @@ internal sealed partial class HistoryEvent : IMessage
         writer.Write(10, HeldFor);
         writer.Write(11, Principal);
         writer.Write(12, Client);
+        writer.Write(13, Result);
+        writer.Write(14, (ulong)NotAcquiredReason);
+        writer.Write(15, (ulong)ErrorReason);
     }
     public void ReadField(ulong tag, ref WireReader reader) {
         switch (tag) {
@@ -733,6 +740,9 @@ internal sealed partial class HistoryEvent : IMessage
             case 82: HeldFor = reader.Duration(); break;
             case 90: Principal = reader.String(); break;
             case 98: Client = WireReader.Parse<ClientInfo>(reader.Bytes()); break;
+            case 106: Result = WireReader.Parse<JobResult>(reader.Bytes()); break;
+            case 112: NotAcquiredReason = (NotAcquiredReason)reader.Varint(); break;
+            case 120: ErrorReason = (ErrorReason)reader.Varint(); break;
             default: reader.Skip(tag); break;
         }
     }
@@ -834,6 +844,20 @@ internal sealed partial class InspectResponse : IMessage
     }
 }
 
+internal sealed partial class JobResult : IMessage
+{
+    public uint ExitCode { get; set; }
+    public void WriteTo(WireWriter writer) {
+        writer.Write(1, (ulong)ExitCode);
+    }
+    public void ReadField(ulong tag, ref WireReader reader) {
+        switch (tag) {
+            case 8: ExitCode = (uint)reader.Varint(); break;
+            default: reader.Skip(tag); break;
+        }
+    }
+}
+
 internal sealed partial class KeyAndMode : IMessage
 {
     public string Key { get; set; } = "";
@@ -868,6 +892,7 @@ internal sealed partial class KeyState : IMessage
     public List<WaiterInLine> Waiters { get; set; } = [];
     public bool Pinned { get; set; }
     public List<Blocker> Blockers { get; set; } = [];
+    public uint OtherLimit { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Key);
         writer.Write(2, Free);
@@ -881,6 +906,7 @@ internal sealed partial class KeyState : IMessage
         writer.Write(10, Waiters);
         writer.Write(11, Pinned);
         writer.Write(12, Blockers);
+        writer.Write(13, (ulong)OtherLimit);
     }
     public void ReadField(ulong tag, ref WireReader reader) {
         switch (tag) {
@@ -896,6 +922,7 @@ internal sealed partial class KeyState : IMessage
             case 82: Waiters.Add(WireReader.Parse<WaiterInLine>(reader.Bytes())); break;
             case 88: Pinned = reader.Varint() != 0; break;
             case 98: Blockers.Add(WireReader.Parse<Blocker>(reader.Bytes())); break;
+            case 104: OtherLimit = (uint)reader.Varint(); break;
             default: reader.Skip(tag); break;
         }
     }
@@ -1076,6 +1103,7 @@ internal sealed partial class ReleaseRequest : IMessage
     public string CommandId { get; set; } = "";
     public bool Nested { get; set; }
     public bool Undo { get; set; }
+    public JobResult? Result { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Namespace);
         writer.Write(2, Key);
@@ -1084,6 +1112,7 @@ internal sealed partial class ReleaseRequest : IMessage
         writer.Write(5, CommandId);
         writer.Write(6, Nested);
         writer.Write(7, Undo);
+        writer.Write(8, Result);
     }
     public void ReadField(ulong tag, ref WireReader reader) {
         switch (tag) {
@@ -1094,6 +1123,7 @@ internal sealed partial class ReleaseRequest : IMessage
             case 42: CommandId = reader.String(); break;
             case 48: Nested = reader.Varint() != 0; break;
             case 56: Undo = reader.Varint() != 0; break;
+            case 66: Result = WireReader.Parse<JobResult>(reader.Bytes()); break;
             default: reader.Skip(tag); break;
         }
     }

@@ -125,6 +125,8 @@ const (
 	// The store restarted, failed over or was flushed.
 	HistoryEventKind_HISTORY_EVENT_KIND_STORE_DATA_LOSS HistoryEventKind = 9
 	HistoryEventKind_HISTORY_EVENT_KIND_GRACE_PERIOD    HistoryEventKind = 10
+	// A job did not get the key; see `not_acquired_reason` and `error_reason`.
+	HistoryEventKind_HISTORY_EVENT_KIND_REFUSED HistoryEventKind = 11
 )
 
 // Enum value maps for HistoryEventKind.
@@ -141,6 +143,7 @@ var (
 		8:  "HISTORY_EVENT_KIND_STORE_UP",
 		9:  "HISTORY_EVENT_KIND_STORE_DATA_LOSS",
 		10: "HISTORY_EVENT_KIND_GRACE_PERIOD",
+		11: "HISTORY_EVENT_KIND_REFUSED",
 	}
 	HistoryEventKind_value = map[string]int32{
 		"HISTORY_EVENT_KIND_UNSPECIFIED":     0,
@@ -154,6 +157,7 @@ var (
 		"HISTORY_EVENT_KIND_STORE_UP":        8,
 		"HISTORY_EVENT_KIND_STORE_DATA_LOSS": 9,
 		"HISTORY_EVENT_KIND_GRACE_PERIOD":    10,
+		"HISTORY_EVENT_KIND_REFUSED":         11,
 	}
 )
 
@@ -673,9 +677,10 @@ func (x *InspectRequest) GetHistory() bool {
 type InspectResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	State *KeyState              `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
-	// Oldest first. Losses and force-releases come from a bounded history in the store and cover all
-	// daemons. The other events come from this daemon's memory. They include the store's outages and
-	// grace periods since the key's first event.
+	// Oldest first. Losses, force-releases and the events of jobs come from a bounded history in the
+	// store and cover all daemons. A job is an acquire of `holdfast run` or `holdfast hold`, or one
+	// with a `min_hold`. The other events come from this daemon's memory. They include the store's
+	// outages and grace periods since the key's first event.
 	History       []*HistoryEvent `protobuf:"bytes,2,rep,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -743,11 +748,16 @@ type HistoryEvent struct {
 	HeldFor *durationpb.Duration `protobuf:"bytes,10,opt,name=held_for,json=heldFor,proto3" json:"held_for,omitempty"`
 	// The identity that called ForceRelease.
 	Principal string `protobuf:"bytes,11,opt,name=principal,proto3" json:"principal,omitempty"`
-	// The client of a lost hold, or of a hold whose daemon died. For a force-release only the daemon
-	// is set.
-	Client        *ClientInfo `protobuf:"bytes,12,opt,name=client,proto3" json:"client,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The client of a job, of a lost hold, or of a hold whose daemon died. For a force-release, and at
+	// the end of a sessionless lock, only the daemon is set.
+	Client *ClientInfo `protobuf:"bytes,12,opt,name=client,proto3" json:"client,omitempty"`
+	// At the release of a job's lock, if the client reported it.
+	Result *JobResult `protobuf:"bytes,13,opt,name=result,proto3" json:"result,omitempty"`
+	// Why a job was refused: the response that it got, or else the reason of its error.
+	NotAcquiredReason NotAcquiredReason `protobuf:"varint,14,opt,name=not_acquired_reason,json=notAcquiredReason,proto3,enum=holdfast.v1.NotAcquiredReason" json:"not_acquired_reason,omitempty"`
+	ErrorReason       ErrorReason       `protobuf:"varint,15,opt,name=error_reason,json=errorReason,proto3,enum=holdfast.v1.ErrorReason" json:"error_reason,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *HistoryEvent) Reset() {
@@ -862,6 +872,27 @@ func (x *HistoryEvent) GetClient() *ClientInfo {
 		return x.Client
 	}
 	return nil
+}
+
+func (x *HistoryEvent) GetResult() *JobResult {
+	if x != nil {
+		return x.Result
+	}
+	return nil
+}
+
+func (x *HistoryEvent) GetNotAcquiredReason() NotAcquiredReason {
+	if x != nil {
+		return x.NotAcquiredReason
+	}
+	return NotAcquiredReason_NOT_ACQUIRED_REASON_UNSPECIFIED
+}
+
+func (x *HistoryEvent) GetErrorReason() ErrorReason {
+	if x != nil {
+		return x.ErrorReason
+	}
+	return ErrorReason_ERROR_REASON_UNSPECIFIED
 }
 
 type ListRequest struct {
@@ -1546,7 +1577,7 @@ const file_holdfast_v1_lock_proto_rawDesc = "" +
 	"\ahistory\x18\x03 \x01(\bR\ahistory\"s\n" +
 	"\x0fInspectResponse\x12+\n" +
 	"\x05state\x18\x01 \x01(\v2\x15.holdfast.v1.KeyStateR\x05state\x123\n" +
-	"\ahistory\x18\x02 \x03(\v2\x19.holdfast.v1.HistoryEventR\ahistory\"\xef\x03\n" +
+	"\ahistory\x18\x02 \x03(\v2\x19.holdfast.v1.HistoryEventR\ahistory\"\xac\x05\n" +
 	"\fHistoryEvent\x121\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1d.holdfast.v1.HistoryEventKindR\x04kind\x12+\n" +
 	"\x03age\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03age\x128\n" +
@@ -1562,7 +1593,10 @@ const file_holdfast_v1_lock_proto_rawDesc = "" +
 	"\bheld_for\x18\n" +
 	" \x01(\v2\x19.google.protobuf.DurationR\aheldFor\x12\x1c\n" +
 	"\tprincipal\x18\v \x01(\tR\tprincipal\x12/\n" +
-	"\x06client\x18\f \x01(\v2\x17.holdfast.v1.ClientInfoR\x06client\"l\n" +
+	"\x06client\x18\f \x01(\v2\x17.holdfast.v1.ClientInfoR\x06client\x12.\n" +
+	"\x06result\x18\r \x01(\v2\x16.holdfast.v1.JobResultR\x06result\x12N\n" +
+	"\x13not_acquired_reason\x18\x0e \x01(\x0e2\x1e.holdfast.v1.NotAcquiredReasonR\x11notAcquiredReason\x12;\n" +
+	"\ferror_reason\x18\x0f \x01(\x0e2\x18.holdfast.v1.ErrorReasonR\verrorReason\"l\n" +
 	"\vListRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\tR\x06prefix\x12'\n" +
@@ -1619,7 +1653,7 @@ const file_holdfast_v1_lock_proto_rawDesc = "" +
 	"\x10HOLD_EVENT_VALID\x10\x02\x12\x17\n" +
 	"\x13HOLD_EVENT_DRAINING\x10\x03\x12\x13\n" +
 	"\x0fHOLD_EVENT_LOST\x10\x04\x12\x17\n" +
-	"\x13HOLD_EVENT_RELEASED\x10\x05*\x8f\x03\n" +
+	"\x13HOLD_EVENT_RELEASED\x10\x05*\xaf\x03\n" +
 	"\x10HistoryEventKind\x12\"\n" +
 	"\x1eHISTORY_EVENT_KIND_UNSPECIFIED\x10\x00\x12\x1e\n" +
 	"\x1aHISTORY_EVENT_KIND_GRANTED\x10\x01\x12\x1f\n" +
@@ -1632,7 +1666,8 @@ const file_holdfast_v1_lock_proto_rawDesc = "" +
 	"\x1bHISTORY_EVENT_KIND_STORE_UP\x10\b\x12&\n" +
 	"\"HISTORY_EVENT_KIND_STORE_DATA_LOSS\x10\t\x12#\n" +
 	"\x1fHISTORY_EVENT_KIND_GRACE_PERIOD\x10\n" +
-	"*\xc2\x01\n" +
+	"\x12\x1e\n" +
+	"\x1aHISTORY_EVENT_KIND_REFUSED\x10\v*\xc2\x01\n" +
 	"\x0eWatchEventKind\x12 \n" +
 	"\x1cWATCH_EVENT_KIND_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18WATCH_EVENT_KIND_GRANTED\x10\x01\x12\x1d\n" +
@@ -1699,16 +1734,19 @@ var file_holdfast_v1_lock_proto_goTypes = []any{
 	(LossReason)(0),             // 25: holdfast.v1.LossReason
 	(*KeyState)(nil),            // 26: holdfast.v1.KeyState
 	(*ClientInfo)(nil),          // 27: holdfast.v1.ClientInfo
-	(*AcquireRequest)(nil),      // 28: holdfast.v1.AcquireRequest
-	(*AcquireAllRequest)(nil),   // 29: holdfast.v1.AcquireAllRequest
-	(*RenewRequest)(nil),        // 30: holdfast.v1.RenewRequest
-	(*ReleaseRequest)(nil),      // 31: holdfast.v1.ReleaseRequest
-	(*SessionRequest)(nil),      // 32: holdfast.v1.SessionRequest
-	(*AcquireResponse)(nil),     // 33: holdfast.v1.AcquireResponse
-	(*AcquireAllResponse)(nil),  // 34: holdfast.v1.AcquireAllResponse
-	(*RenewResponse)(nil),       // 35: holdfast.v1.RenewResponse
-	(*ReleaseResponse)(nil),     // 36: holdfast.v1.ReleaseResponse
-	(*SessionResponse)(nil),     // 37: holdfast.v1.SessionResponse
+	(*JobResult)(nil),           // 28: holdfast.v1.JobResult
+	(NotAcquiredReason)(0),      // 29: holdfast.v1.NotAcquiredReason
+	(ErrorReason)(0),            // 30: holdfast.v1.ErrorReason
+	(*AcquireRequest)(nil),      // 31: holdfast.v1.AcquireRequest
+	(*AcquireAllRequest)(nil),   // 32: holdfast.v1.AcquireAllRequest
+	(*RenewRequest)(nil),        // 33: holdfast.v1.RenewRequest
+	(*ReleaseRequest)(nil),      // 34: holdfast.v1.ReleaseRequest
+	(*SessionRequest)(nil),      // 35: holdfast.v1.SessionRequest
+	(*AcquireResponse)(nil),     // 36: holdfast.v1.AcquireResponse
+	(*AcquireAllResponse)(nil),  // 37: holdfast.v1.AcquireAllResponse
+	(*RenewResponse)(nil),       // 38: holdfast.v1.RenewResponse
+	(*ReleaseResponse)(nil),     // 39: holdfast.v1.ReleaseResponse
+	(*SessionResponse)(nil),     // 40: holdfast.v1.SessionResponse
 }
 var file_holdfast_v1_lock_proto_depIdxs = []int32{
 	21, // 0: holdfast.v1.HoldRequest.wait:type_name -> google.protobuf.Duration
@@ -1730,42 +1768,45 @@ var file_holdfast_v1_lock_proto_depIdxs = []int32{
 	25, // 16: holdfast.v1.HistoryEvent.loss_reason:type_name -> holdfast.v1.LossReason
 	21, // 17: holdfast.v1.HistoryEvent.held_for:type_name -> google.protobuf.Duration
 	27, // 18: holdfast.v1.HistoryEvent.client:type_name -> holdfast.v1.ClientInfo
-	26, // 19: holdfast.v1.ListResponse.keys:type_name -> holdfast.v1.KeyState
-	2,  // 20: holdfast.v1.WatchEvent.kind:type_name -> holdfast.v1.WatchEventKind
-	25, // 21: holdfast.v1.WatchEvent.loss_reason:type_name -> holdfast.v1.LossReason
-	22, // 22: holdfast.v1.WatchEvent.mode:type_name -> holdfast.v1.Mode
-	13, // 23: holdfast.v1.WatchResponse.events:type_name -> holdfast.v1.WatchEvent
-	18, // 24: holdfast.v1.WhoAmIResponse.rights:type_name -> holdfast.v1.Right
-	20, // 25: holdfast.v1.WhoAmIResponse.quotas:type_name -> holdfast.v1.WhoAmIResponse.QuotasEntry
-	3,  // 26: holdfast.v1.LockService.Hold:input_type -> holdfast.v1.HoldRequest
-	5,  // 27: holdfast.v1.LockService.ReleaseHold:input_type -> holdfast.v1.ReleaseHoldRequest
-	28, // 28: holdfast.v1.LockService.Acquire:input_type -> holdfast.v1.AcquireRequest
-	29, // 29: holdfast.v1.LockService.AcquireAll:input_type -> holdfast.v1.AcquireAllRequest
-	30, // 30: holdfast.v1.LockService.Renew:input_type -> holdfast.v1.RenewRequest
-	31, // 31: holdfast.v1.LockService.Release:input_type -> holdfast.v1.ReleaseRequest
-	32, // 32: holdfast.v1.LockService.Session:input_type -> holdfast.v1.SessionRequest
-	7,  // 33: holdfast.v1.LockService.Inspect:input_type -> holdfast.v1.InspectRequest
-	10, // 34: holdfast.v1.LockService.List:input_type -> holdfast.v1.ListRequest
-	12, // 35: holdfast.v1.LockService.Watch:input_type -> holdfast.v1.WatchRequest
-	15, // 36: holdfast.v1.LockService.CheckToken:input_type -> holdfast.v1.CheckTokenRequest
-	17, // 37: holdfast.v1.LockService.WhoAmI:input_type -> holdfast.v1.WhoAmIRequest
-	4,  // 38: holdfast.v1.LockService.Hold:output_type -> holdfast.v1.HoldResponse
-	6,  // 39: holdfast.v1.LockService.ReleaseHold:output_type -> holdfast.v1.ReleaseHoldResponse
-	33, // 40: holdfast.v1.LockService.Acquire:output_type -> holdfast.v1.AcquireResponse
-	34, // 41: holdfast.v1.LockService.AcquireAll:output_type -> holdfast.v1.AcquireAllResponse
-	35, // 42: holdfast.v1.LockService.Renew:output_type -> holdfast.v1.RenewResponse
-	36, // 43: holdfast.v1.LockService.Release:output_type -> holdfast.v1.ReleaseResponse
-	37, // 44: holdfast.v1.LockService.Session:output_type -> holdfast.v1.SessionResponse
-	8,  // 45: holdfast.v1.LockService.Inspect:output_type -> holdfast.v1.InspectResponse
-	11, // 46: holdfast.v1.LockService.List:output_type -> holdfast.v1.ListResponse
-	14, // 47: holdfast.v1.LockService.Watch:output_type -> holdfast.v1.WatchResponse
-	16, // 48: holdfast.v1.LockService.CheckToken:output_type -> holdfast.v1.CheckTokenResponse
-	19, // 49: holdfast.v1.LockService.WhoAmI:output_type -> holdfast.v1.WhoAmIResponse
-	38, // [38:50] is the sub-list for method output_type
-	26, // [26:38] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	28, // 19: holdfast.v1.HistoryEvent.result:type_name -> holdfast.v1.JobResult
+	29, // 20: holdfast.v1.HistoryEvent.not_acquired_reason:type_name -> holdfast.v1.NotAcquiredReason
+	30, // 21: holdfast.v1.HistoryEvent.error_reason:type_name -> holdfast.v1.ErrorReason
+	26, // 22: holdfast.v1.ListResponse.keys:type_name -> holdfast.v1.KeyState
+	2,  // 23: holdfast.v1.WatchEvent.kind:type_name -> holdfast.v1.WatchEventKind
+	25, // 24: holdfast.v1.WatchEvent.loss_reason:type_name -> holdfast.v1.LossReason
+	22, // 25: holdfast.v1.WatchEvent.mode:type_name -> holdfast.v1.Mode
+	13, // 26: holdfast.v1.WatchResponse.events:type_name -> holdfast.v1.WatchEvent
+	18, // 27: holdfast.v1.WhoAmIResponse.rights:type_name -> holdfast.v1.Right
+	20, // 28: holdfast.v1.WhoAmIResponse.quotas:type_name -> holdfast.v1.WhoAmIResponse.QuotasEntry
+	3,  // 29: holdfast.v1.LockService.Hold:input_type -> holdfast.v1.HoldRequest
+	5,  // 30: holdfast.v1.LockService.ReleaseHold:input_type -> holdfast.v1.ReleaseHoldRequest
+	31, // 31: holdfast.v1.LockService.Acquire:input_type -> holdfast.v1.AcquireRequest
+	32, // 32: holdfast.v1.LockService.AcquireAll:input_type -> holdfast.v1.AcquireAllRequest
+	33, // 33: holdfast.v1.LockService.Renew:input_type -> holdfast.v1.RenewRequest
+	34, // 34: holdfast.v1.LockService.Release:input_type -> holdfast.v1.ReleaseRequest
+	35, // 35: holdfast.v1.LockService.Session:input_type -> holdfast.v1.SessionRequest
+	7,  // 36: holdfast.v1.LockService.Inspect:input_type -> holdfast.v1.InspectRequest
+	10, // 37: holdfast.v1.LockService.List:input_type -> holdfast.v1.ListRequest
+	12, // 38: holdfast.v1.LockService.Watch:input_type -> holdfast.v1.WatchRequest
+	15, // 39: holdfast.v1.LockService.CheckToken:input_type -> holdfast.v1.CheckTokenRequest
+	17, // 40: holdfast.v1.LockService.WhoAmI:input_type -> holdfast.v1.WhoAmIRequest
+	4,  // 41: holdfast.v1.LockService.Hold:output_type -> holdfast.v1.HoldResponse
+	6,  // 42: holdfast.v1.LockService.ReleaseHold:output_type -> holdfast.v1.ReleaseHoldResponse
+	36, // 43: holdfast.v1.LockService.Acquire:output_type -> holdfast.v1.AcquireResponse
+	37, // 44: holdfast.v1.LockService.AcquireAll:output_type -> holdfast.v1.AcquireAllResponse
+	38, // 45: holdfast.v1.LockService.Renew:output_type -> holdfast.v1.RenewResponse
+	39, // 46: holdfast.v1.LockService.Release:output_type -> holdfast.v1.ReleaseResponse
+	40, // 47: holdfast.v1.LockService.Session:output_type -> holdfast.v1.SessionResponse
+	8,  // 48: holdfast.v1.LockService.Inspect:output_type -> holdfast.v1.InspectResponse
+	11, // 49: holdfast.v1.LockService.List:output_type -> holdfast.v1.ListResponse
+	14, // 50: holdfast.v1.LockService.Watch:output_type -> holdfast.v1.WatchResponse
+	16, // 51: holdfast.v1.LockService.CheckToken:output_type -> holdfast.v1.CheckTokenResponse
+	19, // 52: holdfast.v1.LockService.WhoAmI:output_type -> holdfast.v1.WhoAmIResponse
+	41, // [41:53] is the sub-list for method output_type
+	29, // [29:41] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_holdfast_v1_lock_proto_init() }

@@ -955,7 +955,10 @@ type ReleaseRequest struct {
 	Nested bool `protobuf:"varint,6,opt,name=nested,proto3" json:"nested,omitempty"`
 	// The caller abandoned the acquire and never used this grant of a session hold. If this release
 	// ends the hold, its `min_hold` does not apply.
-	Undo          bool `protobuf:"varint,7,opt,name=undo,proto3" json:"undo,omitempty"`
+	Undo bool `protobuf:"varint,7,opt,name=undo,proto3" json:"undo,omitempty"`
+	// How the job that held the lock ended, for the key's history. Only the release of a job's lock
+	// records it (see InspectResponse). Unset: unknown, which counts as success.
+	Result        *JobResult `protobuf:"bytes,8,opt,name=result,proto3" json:"result,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1039,6 +1042,58 @@ func (x *ReleaseRequest) GetUndo() bool {
 	return false
 }
 
+func (x *ReleaseRequest) GetResult() *JobResult {
+	if x != nil {
+		return x.Result
+	}
+	return nil
+}
+
+type JobResult struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 0 means success.
+	ExitCode      uint32 `protobuf:"varint,1,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobResult) Reset() {
+	*x = JobResult{}
+	mi := &file_holdfast_v1_requests_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobResult) ProtoMessage() {}
+
+func (x *JobResult) ProtoReflect() protoreflect.Message {
+	mi := &file_holdfast_v1_requests_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobResult.ProtoReflect.Descriptor instead.
+func (*JobResult) Descriptor() ([]byte, []int) {
+	return file_holdfast_v1_requests_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *JobResult) GetExitCode() uint32 {
+	if x != nil {
+		return x.ExitCode
+	}
+	return 0
+}
+
 type ReleaseResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of the owner's unreleased acquires of the key, over all its holds.
@@ -1049,7 +1104,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_holdfast_v1_requests_proto_msgTypes[9]
+	mi := &file_holdfast_v1_requests_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1061,7 +1116,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_requests_proto_msgTypes[9]
+	mi := &file_holdfast_v1_requests_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1074,7 +1129,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_requests_proto_rawDescGZIP(), []int{9}
+	return file_holdfast_v1_requests_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ReleaseResponse) GetRemainingCount() uint32 {
@@ -1101,7 +1156,8 @@ type KeyState struct {
 	// Set if the key has no holder, but a minimum hold or release delay keeps it locked: the
 	// remaining time.
 	KeptFor *durationpb.Duration `protobuf:"bytes,7,opt,name=kept_for,json=keptFor,proto3" json:"kept_for,omitempty"`
-	// For PERMIT: the number of permits. Otherwise 0.
+	// For PERMIT: the number of permits; with per-request limits, that of the latest grant.
+	// Otherwise 0.
 	Limit uint32 `protobuf:"varint,8,opt,name=limit,proto3" json:"limit,omitempty"`
 	// The number of holds, including those that `holders` omits.
 	HolderCount uint32 `protobuf:"varint,9,opt,name=holder_count,json=holderCount,proto3" json:"holder_count,omitempty"`
@@ -1111,14 +1167,17 @@ type KeyState struct {
 	// until it ends, even if `free` is set. Never set in a listing.
 	Pinned bool `protobuf:"varint,11,opt,name=pinned,proto3" json:"pinned,omitempty"`
 	// Why a new owner cannot acquire the key now. Empty if it can, or if the daemon is 0.3.0 or older.
-	Blockers      []*Blocker `protobuf:"bytes,12,rep,name=blockers,proto3" json:"blockers,omitempty"`
+	Blockers []*Blocker `protobuf:"bytes,12,rep,name=blockers,proto3" json:"blockers,omitempty"`
+	// For PERMIT: a limit other than `limit` that a waiter or a session's hold has. 0: none is known.
+	// Never set in a listing.
+	OtherLimit    uint32 `protobuf:"varint,13,opt,name=other_limit,json=otherLimit,proto3" json:"other_limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *KeyState) Reset() {
 	*x = KeyState{}
-	mi := &file_holdfast_v1_requests_proto_msgTypes[10]
+	mi := &file_holdfast_v1_requests_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1130,7 +1189,7 @@ func (x *KeyState) String() string {
 func (*KeyState) ProtoMessage() {}
 
 func (x *KeyState) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_requests_proto_msgTypes[10]
+	mi := &file_holdfast_v1_requests_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1143,7 +1202,7 @@ func (x *KeyState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyState.ProtoReflect.Descriptor instead.
 func (*KeyState) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_requests_proto_rawDescGZIP(), []int{10}
+	return file_holdfast_v1_requests_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *KeyState) GetKey() string {
@@ -1230,6 +1289,13 @@ func (x *KeyState) GetBlockers() []*Blocker {
 	return nil
 }
 
+func (x *KeyState) GetOtherLimit() uint32 {
+	if x != nil {
+		return x.OtherLimit
+	}
+	return 0
+}
+
 // One reason why a key cannot be acquired.
 type Blocker struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1244,7 +1310,7 @@ type Blocker struct {
 
 func (x *Blocker) Reset() {
 	*x = Blocker{}
-	mi := &file_holdfast_v1_requests_proto_msgTypes[11]
+	mi := &file_holdfast_v1_requests_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1256,7 +1322,7 @@ func (x *Blocker) String() string {
 func (*Blocker) ProtoMessage() {}
 
 func (x *Blocker) ProtoReflect() protoreflect.Message {
-	mi := &file_holdfast_v1_requests_proto_msgTypes[11]
+	mi := &file_holdfast_v1_requests_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1269,7 +1335,7 @@ func (x *Blocker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blocker.ProtoReflect.Descriptor instead.
 func (*Blocker) Descriptor() ([]byte, []int) {
-	return file_holdfast_v1_requests_proto_rawDescGZIP(), []int{11}
+	return file_holdfast_v1_requests_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Blocker) GetKind() BlockerKind {
@@ -1376,7 +1442,7 @@ const file_holdfast_v1_requests_proto_rawDesc = "" +
 	"\x05lease\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x05lease\x121\n" +
 	"\x06waited\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06waited\x12G\n" +
 	"\x12max_hold_remaining\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x10maxHoldRemaining\x12>\n" +
-	"\rsafety_margin\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\fsafetyMargin\"\xba\x01\n" +
+	"\rsafety_margin\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\fsafetyMargin\"\xea\x01\n" +
 	"\x0eReleaseRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x14\n" +
@@ -1385,9 +1451,12 @@ const file_holdfast_v1_requests_proto_rawDesc = "" +
 	"\n" +
 	"command_id\x18\x05 \x01(\tR\tcommandId\x12\x16\n" +
 	"\x06nested\x18\x06 \x01(\bR\x06nested\x12\x12\n" +
-	"\x04undo\x18\a \x01(\bR\x04undo\":\n" +
+	"\x04undo\x18\a \x01(\bR\x04undo\x12.\n" +
+	"\x06result\x18\b \x01(\v2\x16.holdfast.v1.JobResultR\x06result\"(\n" +
+	"\tJobResult\x12\x1b\n" +
+	"\texit_code\x18\x01 \x01(\rR\bexitCode\":\n" +
 	"\x0fReleaseResponse\x12'\n" +
-	"\x0fremaining_count\x18\x01 \x01(\rR\x0eremainingCount\"\xbc\x03\n" +
+	"\x0fremaining_count\x18\x01 \x01(\rR\x0eremainingCount\"\xdd\x03\n" +
 	"\bKeyState\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
 	"\x04free\x18\x02 \x01(\bR\x04free\x12%\n" +
@@ -1401,7 +1470,9 @@ const file_holdfast_v1_requests_proto_rawDesc = "" +
 	"\awaiters\x18\n" +
 	" \x03(\v2\x19.holdfast.v1.WaiterInLineR\awaiters\x12\x16\n" +
 	"\x06pinned\x18\v \x01(\bR\x06pinned\x120\n" +
-	"\bblockers\x18\f \x03(\v2\x14.holdfast.v1.BlockerR\bblockers\"\x8d\x01\n" +
+	"\bblockers\x18\f \x03(\v2\x14.holdfast.v1.BlockerR\bblockers\x12\x1f\n" +
+	"\vother_limit\x18\r \x01(\rR\n" +
+	"otherLimit\"\x8d\x01\n" +
 	"\aBlocker\x12,\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x18.holdfast.v1.BlockerKindR\x04kind\x12:\n" +
 	"\vends_within\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\n" +
@@ -1428,7 +1499,7 @@ func file_holdfast_v1_requests_proto_rawDescGZIP() []byte {
 }
 
 var file_holdfast_v1_requests_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_holdfast_v1_requests_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_holdfast_v1_requests_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_holdfast_v1_requests_proto_goTypes = []any{
 	(BlockerKind)(0),            // 0: holdfast.v1.BlockerKind
 	(*AcquireRequest)(nil),      // 1: holdfast.v1.AcquireRequest
@@ -1440,65 +1511,67 @@ var file_holdfast_v1_requests_proto_goTypes = []any{
 	(*RenewRequest)(nil),        // 7: holdfast.v1.RenewRequest
 	(*RenewResponse)(nil),       // 8: holdfast.v1.RenewResponse
 	(*ReleaseRequest)(nil),      // 9: holdfast.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),     // 10: holdfast.v1.ReleaseResponse
-	(*KeyState)(nil),            // 11: holdfast.v1.KeyState
-	(*Blocker)(nil),             // 12: holdfast.v1.Blocker
-	(Mode)(0),                   // 13: holdfast.v1.Mode
-	(Reentry)(0),                // 14: holdfast.v1.Reentry
-	(*durationpb.Duration)(nil), // 15: google.protobuf.Duration
-	(Ordering)(0),               // 16: holdfast.v1.Ordering
-	(Outcome)(0),                // 17: holdfast.v1.Outcome
-	(*Grant)(nil),               // 18: holdfast.v1.Grant
-	(NotAcquiredReason)(0),      // 19: holdfast.v1.NotAcquiredReason
-	(*Holder)(nil),              // 20: holdfast.v1.Holder
-	(*WaiterInLine)(nil),        // 21: holdfast.v1.WaiterInLine
+	(*JobResult)(nil),           // 10: holdfast.v1.JobResult
+	(*ReleaseResponse)(nil),     // 11: holdfast.v1.ReleaseResponse
+	(*KeyState)(nil),            // 12: holdfast.v1.KeyState
+	(*Blocker)(nil),             // 13: holdfast.v1.Blocker
+	(Mode)(0),                   // 14: holdfast.v1.Mode
+	(Reentry)(0),                // 15: holdfast.v1.Reentry
+	(*durationpb.Duration)(nil), // 16: google.protobuf.Duration
+	(Ordering)(0),               // 17: holdfast.v1.Ordering
+	(Outcome)(0),                // 18: holdfast.v1.Outcome
+	(*Grant)(nil),               // 19: holdfast.v1.Grant
+	(NotAcquiredReason)(0),      // 20: holdfast.v1.NotAcquiredReason
+	(*Holder)(nil),              // 21: holdfast.v1.Holder
+	(*WaiterInLine)(nil),        // 22: holdfast.v1.WaiterInLine
 }
 var file_holdfast_v1_requests_proto_depIdxs = []int32{
-	13, // 0: holdfast.v1.AcquireRequest.mode:type_name -> holdfast.v1.Mode
-	14, // 1: holdfast.v1.AcquireRequest.reentry:type_name -> holdfast.v1.Reentry
-	15, // 2: holdfast.v1.AcquireRequest.lease:type_name -> google.protobuf.Duration
-	15, // 3: holdfast.v1.AcquireRequest.wait:type_name -> google.protobuf.Duration
-	15, // 4: holdfast.v1.AcquireRequest.max_hold:type_name -> google.protobuf.Duration
-	15, // 5: holdfast.v1.AcquireRequest.min_hold:type_name -> google.protobuf.Duration
-	15, // 6: holdfast.v1.AcquireRequest.feed:type_name -> google.protobuf.Duration
-	16, // 7: holdfast.v1.AcquireRequest.ordering:type_name -> holdfast.v1.Ordering
-	15, // 8: holdfast.v1.AcquireRequest.waited_before:type_name -> google.protobuf.Duration
-	17, // 9: holdfast.v1.AcquireResponse.outcome:type_name -> holdfast.v1.Outcome
-	18, // 10: holdfast.v1.AcquireResponse.grant:type_name -> holdfast.v1.Grant
-	19, // 11: holdfast.v1.AcquireResponse.reason:type_name -> holdfast.v1.NotAcquiredReason
-	20, // 12: holdfast.v1.AcquireResponse.holders:type_name -> holdfast.v1.Holder
+	14, // 0: holdfast.v1.AcquireRequest.mode:type_name -> holdfast.v1.Mode
+	15, // 1: holdfast.v1.AcquireRequest.reentry:type_name -> holdfast.v1.Reentry
+	16, // 2: holdfast.v1.AcquireRequest.lease:type_name -> google.protobuf.Duration
+	16, // 3: holdfast.v1.AcquireRequest.wait:type_name -> google.protobuf.Duration
+	16, // 4: holdfast.v1.AcquireRequest.max_hold:type_name -> google.protobuf.Duration
+	16, // 5: holdfast.v1.AcquireRequest.min_hold:type_name -> google.protobuf.Duration
+	16, // 6: holdfast.v1.AcquireRequest.feed:type_name -> google.protobuf.Duration
+	17, // 7: holdfast.v1.AcquireRequest.ordering:type_name -> holdfast.v1.Ordering
+	16, // 8: holdfast.v1.AcquireRequest.waited_before:type_name -> google.protobuf.Duration
+	18, // 9: holdfast.v1.AcquireResponse.outcome:type_name -> holdfast.v1.Outcome
+	19, // 10: holdfast.v1.AcquireResponse.grant:type_name -> holdfast.v1.Grant
+	20, // 11: holdfast.v1.AcquireResponse.reason:type_name -> holdfast.v1.NotAcquiredReason
+	21, // 12: holdfast.v1.AcquireResponse.holders:type_name -> holdfast.v1.Holder
 	3,  // 13: holdfast.v1.AcquireResponse.cycle:type_name -> holdfast.v1.CycleStep
-	13, // 14: holdfast.v1.KeyAndMode.mode:type_name -> holdfast.v1.Mode
+	14, // 14: holdfast.v1.KeyAndMode.mode:type_name -> holdfast.v1.Mode
 	4,  // 15: holdfast.v1.AcquireAllRequest.keys:type_name -> holdfast.v1.KeyAndMode
-	14, // 16: holdfast.v1.AcquireAllRequest.reentry:type_name -> holdfast.v1.Reentry
-	15, // 17: holdfast.v1.AcquireAllRequest.lease:type_name -> google.protobuf.Duration
-	15, // 18: holdfast.v1.AcquireAllRequest.wait:type_name -> google.protobuf.Duration
-	15, // 19: holdfast.v1.AcquireAllRequest.max_hold:type_name -> google.protobuf.Duration
-	15, // 20: holdfast.v1.AcquireAllRequest.min_hold:type_name -> google.protobuf.Duration
-	15, // 21: holdfast.v1.AcquireAllRequest.feed:type_name -> google.protobuf.Duration
-	16, // 22: holdfast.v1.AcquireAllRequest.ordering:type_name -> holdfast.v1.Ordering
-	17, // 23: holdfast.v1.AcquireAllResponse.outcome:type_name -> holdfast.v1.Outcome
-	18, // 24: holdfast.v1.AcquireAllResponse.grants:type_name -> holdfast.v1.Grant
-	19, // 25: holdfast.v1.AcquireAllResponse.reason:type_name -> holdfast.v1.NotAcquiredReason
-	20, // 26: holdfast.v1.AcquireAllResponse.holders:type_name -> holdfast.v1.Holder
+	15, // 16: holdfast.v1.AcquireAllRequest.reentry:type_name -> holdfast.v1.Reentry
+	16, // 17: holdfast.v1.AcquireAllRequest.lease:type_name -> google.protobuf.Duration
+	16, // 18: holdfast.v1.AcquireAllRequest.wait:type_name -> google.protobuf.Duration
+	16, // 19: holdfast.v1.AcquireAllRequest.max_hold:type_name -> google.protobuf.Duration
+	16, // 20: holdfast.v1.AcquireAllRequest.min_hold:type_name -> google.protobuf.Duration
+	16, // 21: holdfast.v1.AcquireAllRequest.feed:type_name -> google.protobuf.Duration
+	17, // 22: holdfast.v1.AcquireAllRequest.ordering:type_name -> holdfast.v1.Ordering
+	18, // 23: holdfast.v1.AcquireAllResponse.outcome:type_name -> holdfast.v1.Outcome
+	19, // 24: holdfast.v1.AcquireAllResponse.grants:type_name -> holdfast.v1.Grant
+	20, // 25: holdfast.v1.AcquireAllResponse.reason:type_name -> holdfast.v1.NotAcquiredReason
+	21, // 26: holdfast.v1.AcquireAllResponse.holders:type_name -> holdfast.v1.Holder
 	3,  // 27: holdfast.v1.AcquireAllResponse.cycle:type_name -> holdfast.v1.CycleStep
-	15, // 28: holdfast.v1.RenewRequest.lease:type_name -> google.protobuf.Duration
-	15, // 29: holdfast.v1.RenewResponse.lease:type_name -> google.protobuf.Duration
-	15, // 30: holdfast.v1.RenewResponse.waited:type_name -> google.protobuf.Duration
-	15, // 31: holdfast.v1.RenewResponse.max_hold_remaining:type_name -> google.protobuf.Duration
-	15, // 32: holdfast.v1.RenewResponse.safety_margin:type_name -> google.protobuf.Duration
-	13, // 33: holdfast.v1.KeyState.mode:type_name -> holdfast.v1.Mode
-	20, // 34: holdfast.v1.KeyState.holders:type_name -> holdfast.v1.Holder
-	15, // 35: holdfast.v1.KeyState.kept_for:type_name -> google.protobuf.Duration
-	21, // 36: holdfast.v1.KeyState.waiters:type_name -> holdfast.v1.WaiterInLine
-	12, // 37: holdfast.v1.KeyState.blockers:type_name -> holdfast.v1.Blocker
-	0,  // 38: holdfast.v1.Blocker.kind:type_name -> holdfast.v1.BlockerKind
-	15, // 39: holdfast.v1.Blocker.ends_within:type_name -> google.protobuf.Duration
-	40, // [40:40] is the sub-list for method output_type
-	40, // [40:40] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	16, // 28: holdfast.v1.RenewRequest.lease:type_name -> google.protobuf.Duration
+	16, // 29: holdfast.v1.RenewResponse.lease:type_name -> google.protobuf.Duration
+	16, // 30: holdfast.v1.RenewResponse.waited:type_name -> google.protobuf.Duration
+	16, // 31: holdfast.v1.RenewResponse.max_hold_remaining:type_name -> google.protobuf.Duration
+	16, // 32: holdfast.v1.RenewResponse.safety_margin:type_name -> google.protobuf.Duration
+	10, // 33: holdfast.v1.ReleaseRequest.result:type_name -> holdfast.v1.JobResult
+	14, // 34: holdfast.v1.KeyState.mode:type_name -> holdfast.v1.Mode
+	21, // 35: holdfast.v1.KeyState.holders:type_name -> holdfast.v1.Holder
+	16, // 36: holdfast.v1.KeyState.kept_for:type_name -> google.protobuf.Duration
+	22, // 37: holdfast.v1.KeyState.waiters:type_name -> holdfast.v1.WaiterInLine
+	13, // 38: holdfast.v1.KeyState.blockers:type_name -> holdfast.v1.Blocker
+	0,  // 39: holdfast.v1.Blocker.kind:type_name -> holdfast.v1.BlockerKind
+	16, // 40: holdfast.v1.Blocker.ends_within:type_name -> google.protobuf.Duration
+	41, // [41:41] is the sub-list for method output_type
+	41, // [41:41] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_holdfast_v1_requests_proto_init() }
@@ -1513,7 +1586,7 @@ func file_holdfast_v1_requests_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_holdfast_v1_requests_proto_rawDesc), len(file_holdfast_v1_requests_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   12,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

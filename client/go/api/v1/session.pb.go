@@ -262,6 +262,9 @@ type SessionOpen struct {
 	//   - "resume": the session also survives a broken stream, and only `close` ends it. It includes
 	//     "detach"; list both, for a daemon that knows only that one.
 	//   - "health": the daemon sends `health` events (see Health).
+	//   - "release-at-exit": on a direct connection, the client's work ends when its process has exited
+	//     and its connection is closed. That is a normal release instead of a loss. The exit alone
+	//     releases nothing.
 	Features []string `protobuf:"bytes,2,rep,name=features,proto3" json:"features,omitempty"`
 	// The program and its version, for display. At most 128 bytes.
 	ClientName string `protobuf:"bytes,3,opt,name=client_name,json=clientName,proto3" json:"client_name,omitempty"`

@@ -47,8 +47,8 @@ const (
 	Mode_MODE_SHARED Mode = 2
 	// A semaphore: at most `limit` owners at a time, and no owner in another mode. A permit's token
 	// is only an identifier and cannot be used for fencing. All requests must give the same limit
-	// (LIMIT_MISMATCH). An owner has one permit however often it acquires, so use a new owner for
-	// each.
+	// (LIMIT_MISMATCH), unless the daemon has --semaphore-limit=per-request. An owner has one permit
+	// however often it acquires, so use a new owner for each.
 	Mode_MODE_PERMIT Mode = 3
 )
 

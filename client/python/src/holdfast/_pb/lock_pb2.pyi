@@ -16,6 +16,7 @@ HISTORY_EVENT_KIND_GRACE_PERIOD: HistoryEventKind
 HISTORY_EVENT_KIND_GRANTED: HistoryEventKind
 HISTORY_EVENT_KIND_LOST: HistoryEventKind
 HISTORY_EVENT_KIND_NOT_FOUND: HistoryEventKind
+HISTORY_EVENT_KIND_REFUSED: HistoryEventKind
 HISTORY_EVENT_KIND_RELEASED: HistoryEventKind
 HISTORY_EVENT_KIND_STORE_DATA_LOSS: HistoryEventKind
 HISTORY_EVENT_KIND_STORE_DOWN: HistoryEventKind
@@ -53,32 +54,38 @@ class CheckTokenResponse(_message.Message):
     def __init__(self, current: bool = ..., current_token: _Optional[int] = ...) -> None: ...
 
 class HistoryEvent(_message.Message):
-    __slots__ = ["age", "client", "client_name", "fencing_token", "held_for", "hold_id", "kind", "loss_reason", "note", "owner_fingerprint", "principal", "traceparent"]
+    __slots__ = ["age", "client", "client_name", "error_reason", "fencing_token", "held_for", "hold_id", "kind", "loss_reason", "not_acquired_reason", "note", "owner_fingerprint", "principal", "result", "traceparent"]
     AGE_FIELD_NUMBER: _ClassVar[int]
     CLIENT_FIELD_NUMBER: _ClassVar[int]
     CLIENT_NAME_FIELD_NUMBER: _ClassVar[int]
+    ERROR_REASON_FIELD_NUMBER: _ClassVar[int]
     FENCING_TOKEN_FIELD_NUMBER: _ClassVar[int]
     HELD_FOR_FIELD_NUMBER: _ClassVar[int]
     HOLD_ID_FIELD_NUMBER: _ClassVar[int]
     KIND_FIELD_NUMBER: _ClassVar[int]
     LOSS_REASON_FIELD_NUMBER: _ClassVar[int]
     NOTE_FIELD_NUMBER: _ClassVar[int]
+    NOT_ACQUIRED_REASON_FIELD_NUMBER: _ClassVar[int]
     OWNER_FINGERPRINT_FIELD_NUMBER: _ClassVar[int]
     PRINCIPAL_FIELD_NUMBER: _ClassVar[int]
+    RESULT_FIELD_NUMBER: _ClassVar[int]
     TRACEPARENT_FIELD_NUMBER: _ClassVar[int]
     age: _duration_pb2.Duration
     client: _types_pb2.ClientInfo
     client_name: str
+    error_reason: _types_pb2.ErrorReason
     fencing_token: int
     held_for: _duration_pb2.Duration
     hold_id: str
     kind: HistoryEventKind
     loss_reason: _types_pb2.LossReason
+    not_acquired_reason: _types_pb2.NotAcquiredReason
     note: str
     owner_fingerprint: str
     principal: str
+    result: _requests_pb2.JobResult
     traceparent: str
-    def __init__(self, kind: _Optional[_Union[HistoryEventKind, str]] = ..., age: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., loss_reason: _Optional[_Union[_types_pb2.LossReason, str]] = ..., owner_fingerprint: _Optional[str] = ..., hold_id: _Optional[str] = ..., fencing_token: _Optional[int] = ..., note: _Optional[str] = ..., traceparent: _Optional[str] = ..., client_name: _Optional[str] = ..., held_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., principal: _Optional[str] = ..., client: _Optional[_Union[_types_pb2.ClientInfo, _Mapping]] = ...) -> None: ...
+    def __init__(self, kind: _Optional[_Union[HistoryEventKind, str]] = ..., age: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., loss_reason: _Optional[_Union[_types_pb2.LossReason, str]] = ..., owner_fingerprint: _Optional[str] = ..., hold_id: _Optional[str] = ..., fencing_token: _Optional[int] = ..., note: _Optional[str] = ..., traceparent: _Optional[str] = ..., client_name: _Optional[str] = ..., held_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., principal: _Optional[str] = ..., client: _Optional[_Union[_types_pb2.ClientInfo, _Mapping]] = ..., result: _Optional[_Union[_requests_pb2.JobResult, _Mapping]] = ..., not_acquired_reason: _Optional[_Union[_types_pb2.NotAcquiredReason, str]] = ..., error_reason: _Optional[_Union[_types_pb2.ErrorReason, str]] = ...) -> None: ...
 
 class HoldRequest(_message.Message):
     __slots__ = ["command_id", "key", "lease", "limit", "max_hold", "min_hold", "mode", "namespace", "note", "ordering", "process", "traceparent", "wait"]

@@ -145,6 +145,12 @@ class CycleStep(_message.Message):
     owner_fingerprint: str
     def __init__(self, namespace: _Optional[str] = ..., key: _Optional[str] = ..., owner_fingerprint: _Optional[str] = ..., note: _Optional[str] = ...) -> None: ...
 
+class JobResult(_message.Message):
+    __slots__ = ["exit_code"]
+    EXIT_CODE_FIELD_NUMBER: _ClassVar[int]
+    exit_code: int
+    def __init__(self, exit_code: _Optional[int] = ...) -> None: ...
+
 class KeyAndMode(_message.Message):
     __slots__ = ["key", "limit", "mode"]
     KEY_FIELD_NUMBER: _ClassVar[int]
@@ -156,7 +162,7 @@ class KeyAndMode(_message.Message):
     def __init__(self, key: _Optional[str] = ..., mode: _Optional[_Union[_types_pb2.Mode, str]] = ..., limit: _Optional[int] = ...) -> None: ...
 
 class KeyState(_message.Message):
-    __slots__ = ["blockers", "fencing_token", "free", "holder_count", "holders", "kept_for", "key", "limit", "mode", "pinned", "queue_length", "waiters"]
+    __slots__ = ["blockers", "fencing_token", "free", "holder_count", "holders", "kept_for", "key", "limit", "mode", "other_limit", "pinned", "queue_length", "waiters"]
     BLOCKERS_FIELD_NUMBER: _ClassVar[int]
     FENCING_TOKEN_FIELD_NUMBER: _ClassVar[int]
     FREE_FIELD_NUMBER: _ClassVar[int]
@@ -166,6 +172,7 @@ class KeyState(_message.Message):
     KEY_FIELD_NUMBER: _ClassVar[int]
     LIMIT_FIELD_NUMBER: _ClassVar[int]
     MODE_FIELD_NUMBER: _ClassVar[int]
+    OTHER_LIMIT_FIELD_NUMBER: _ClassVar[int]
     PINNED_FIELD_NUMBER: _ClassVar[int]
     QUEUE_LENGTH_FIELD_NUMBER: _ClassVar[int]
     WAITERS_FIELD_NUMBER: _ClassVar[int]
@@ -178,19 +185,21 @@ class KeyState(_message.Message):
     key: str
     limit: int
     mode: _types_pb2.Mode
+    other_limit: int
     pinned: bool
     queue_length: int
     waiters: _containers.RepeatedCompositeFieldContainer[_types_pb2.WaiterInLine]
-    def __init__(self, key: _Optional[str] = ..., free: bool = ..., mode: _Optional[_Union[_types_pb2.Mode, str]] = ..., fencing_token: _Optional[int] = ..., holders: _Optional[_Iterable[_Union[_types_pb2.Holder, _Mapping]]] = ..., queue_length: _Optional[int] = ..., kept_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., limit: _Optional[int] = ..., holder_count: _Optional[int] = ..., waiters: _Optional[_Iterable[_Union[_types_pb2.WaiterInLine, _Mapping]]] = ..., pinned: bool = ..., blockers: _Optional[_Iterable[_Union[Blocker, _Mapping]]] = ...) -> None: ...
+    def __init__(self, key: _Optional[str] = ..., free: bool = ..., mode: _Optional[_Union[_types_pb2.Mode, str]] = ..., fencing_token: _Optional[int] = ..., holders: _Optional[_Iterable[_Union[_types_pb2.Holder, _Mapping]]] = ..., queue_length: _Optional[int] = ..., kept_for: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., limit: _Optional[int] = ..., holder_count: _Optional[int] = ..., waiters: _Optional[_Iterable[_Union[_types_pb2.WaiterInLine, _Mapping]]] = ..., pinned: bool = ..., blockers: _Optional[_Iterable[_Union[Blocker, _Mapping]]] = ..., other_limit: _Optional[int] = ...) -> None: ...
 
 class ReleaseRequest(_message.Message):
-    __slots__ = ["command_id", "hold_id", "key", "namespace", "nested", "owner", "undo"]
+    __slots__ = ["command_id", "hold_id", "key", "namespace", "nested", "owner", "result", "undo"]
     COMMAND_ID_FIELD_NUMBER: _ClassVar[int]
     HOLD_ID_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     NAMESPACE_FIELD_NUMBER: _ClassVar[int]
     NESTED_FIELD_NUMBER: _ClassVar[int]
     OWNER_FIELD_NUMBER: _ClassVar[int]
+    RESULT_FIELD_NUMBER: _ClassVar[int]
     UNDO_FIELD_NUMBER: _ClassVar[int]
     command_id: str
     hold_id: str
@@ -198,8 +207,9 @@ class ReleaseRequest(_message.Message):
     namespace: str
     nested: bool
     owner: str
+    result: JobResult
     undo: bool
-    def __init__(self, namespace: _Optional[str] = ..., key: _Optional[str] = ..., owner: _Optional[str] = ..., hold_id: _Optional[str] = ..., command_id: _Optional[str] = ..., nested: bool = ..., undo: bool = ...) -> None: ...
+    def __init__(self, namespace: _Optional[str] = ..., key: _Optional[str] = ..., owner: _Optional[str] = ..., hold_id: _Optional[str] = ..., command_id: _Optional[str] = ..., nested: bool = ..., undo: bool = ..., result: _Optional[_Union[JobResult, _Mapping]] = ...) -> None: ...
 
 class ReleaseResponse(_message.Message):
     __slots__ = ["remaining_count"]
