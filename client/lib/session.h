@@ -108,6 +108,8 @@ struct SessionOptions {
   absl::Duration reconnect_grace;
   // A broken stream releases the holds at once. The session still moves on drain.
   bool release_on_disconnect = false;
+  // The "release-at-exit" feature in session.proto.
+  bool release_at_exit = false;
   // Makes a connection of its own each time (endpoint.h: Connect does), so that it leads to whoever
   // serves now. Called on a thread of the session's own, one call at a time, also to probe other
   // daemons while the session still has one.

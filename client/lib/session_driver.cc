@@ -45,6 +45,7 @@ SessionMachine::Options MachineOptions(const SessionOptions& options) {
           .patience = options.patience,
           .reconnect_grace = options.reconnect_grace,
           .release_on_disconnect = options.release_on_disconnect,
+          .release_at_exit = options.release_at_exit,
           .away_timeout = options.away_timeout,
           .failover_time = options.failover_time,
           .command_id_prefix = options.reconnect ? RandomPrefix() : ""};

@@ -259,6 +259,7 @@ void SessionMachine::SendOpen(BootTime now) {
     open.add_features(kDetachFeature);
     if (!options_.release_on_disconnect) {
       open.add_features(kResumeFeature);
+      if (options_.release_at_exit) open.add_features(kReleaseAtExitFeature);
       if (const auto& process = selector_.process()) *open.mutable_process() = *process;
     }
   }

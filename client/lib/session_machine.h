@@ -43,6 +43,7 @@ class SessionMachine {
     absl::Duration patience = absl::Seconds(10);
     absl::Duration reconnect_grace;
     bool release_on_disconnect = false;
+    bool release_at_exit = false;
     std::optional<absl::Duration> away_timeout;
     absl::Duration failover_time = absl::ZeroDuration();
     // Begins each command_id, and must differ from that of every other session. Empty: the driver

@@ -183,6 +183,7 @@ absl::StatusOr<engine::OpenSession> ToOpenSession(v1::SessionOpen&& open, engine
       .detachable = absl::c_linear_search(open.features(), kDetachFeature),
       .survives_breaks = absl::c_linear_search(open.features(), kResumeFeature),
       .reports_health = absl::c_linear_search(open.features(), kHealthFeature),
+      .releases_at_exit = absl::c_linear_search(open.features(), kReleaseAtExitFeature),
   };
   if (command.survives_breaks) command.detachable = true;
   // Such a resume has a grace only for daemons that do not know the feature.

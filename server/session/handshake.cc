@@ -194,6 +194,7 @@ absl::Status Handshake::Open(v1::SessionOpen& message, BootTime received, Effect
   ends_with_stream_ = !open->survives_breaks && open->reconnect_grace == absl::ZeroDuration() &&
                       !options_.behind_proxy;
   reports_health_ = open->reports_health;
+  releases_at_exit_ = open->releases_at_exit;
   direct_ = open->direct != nullptr;
   effects.commands.emplace_back(*std::move(open));
   return absl::OkStatus();
@@ -350,6 +351,7 @@ void Handshake::EncodeOpened(const engine::SessionOpened& opened, v1::SessionOpe
   if (detachable_) to.add_features(kDetachFeature);
   if (survives_breaks_) to.add_features(kResumeFeature);
   if (reports_health_) to.add_features(kHealthFeature);
+  if (releases_at_exit_) to.add_features(kReleaseAtExitFeature);
   ToMessage(opened.ttl, *to.mutable_ttl());
   ToMessage(opened.lease, *to.mutable_lease());
   ToMessage(opened.safety_margin, *to.mutable_safety_margin());

@@ -182,6 +182,7 @@ class Handshake {
   bool survives_breaks_ = false;
   bool ends_with_stream_ = false;
   bool reports_health_ = false;
+  bool releases_at_exit_ = false;
   bool direct_ = false;
   SharedText session_id_;
 

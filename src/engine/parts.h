@@ -56,7 +56,7 @@ struct Parts {
   Watches watches{&ctx};
   Inspection inspection{&ctx, &holds, &queue};
   Resumes resumes{&ctx, &loss_reports, &holds, &watchdog, &admission, &queue, &grants, &sets};
-  SessionLifecycle lifecycle{&ctx, &holds, &queue, &sets, &watches, &resumes};
+  SessionLifecycle lifecycle{&ctx, &holds, &queue, &sets, &watches, &resumes, &releases};
   HealthReports health{&ctx, &watchdog, &queue};
   Operators operators{&ctx, &holds, &watchdog, &sets, &lifecycle};
   Authorizer authorizer{&ctx, &holds, &watchdog, &usage, &queue, &sets, &watches, &lifecycle};

@@ -27,6 +27,7 @@
 #include "client/lib/sessionless_hold.h"
 #include "client/lib/stop.h"
 #include "src/base/durations.h"
+#include "src/base/features.h"
 #include "src/base/status.h"
 
 namespace holdfast::cli {
@@ -81,10 +82,11 @@ int Hold(const GlobalOptions& global, const HoldOptions& options, HoldLog& log,
 
   Signals signals;
   client::BootTimer wake;
-  const Holder holder{.client_name = "holdfast hold",
+  const Holder holder{.client_name = kHoldClientName,
                       .program = "hold",
                       .environment = {},
-                      .works_elsewhere = true};
+                      .works_elsewhere = true,
+                      .releases_at_exit = !file.has_value()};
   const Attempt attempt = TakeLockOrDie(global, options, holder, report, signals, &wake);
   if (!attempt.answer.ok()) return report.Failure(attempt.answer.status());
   const std::vector<v1::Grant>& grants = attempt.answer->grants;
@@ -103,8 +105,16 @@ int Hold(const GlobalOptions& global, const HoldOptions& options, HoldLog& log,
     if (!written.ok()) return report.Failure(written);  // the end of the session releases
     log.NoteAcquired();
   }
+  // A service manager signals all processes of a unit, and the script may finish its work first.
+  if (descriptor != nullptr) IgnoreSignals({SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGUSR1});
   signals.Restore();
+  if (descriptor != nullptr && !attempt.session->opened().direct() && descriptor->IsOpenIn(1)) {
+    report.Note("warning",
+                "warning: when this script ends, its container may stop before the lock is "
+                "released. Use `holdfast run`, or --fd alone with a daemon on a Unix socket");
+  }
   for (const v1::Grant& grant : grants) {
+    if (options.quiet && !global.json) break;
     AnswerHeld(report, grant, client::FromMessage(grant.max_hold_remaining()),
                {{"acquired", true}, {"pid", getpid()}});
   }
@@ -113,7 +123,11 @@ int Hold(const GlobalOptions& global, const HoldOptions& options, HoldLog& log,
   const bool keeps_errors =
       descriptor != nullptr && fstat(STDERR_FILENO, &errors) == 0 && S_ISREG(errors.st_mode);
   const int error_file = keeps_errors ? fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0) : -1;
-  detach();
+  detach([&] {
+    // Until now, USR2 meant the caller's death. Nobody waits for the helper.
+    if (descriptor != nullptr) IgnoreSignals({SIGUSR2, SIGCHLD});
+    if (holder.releases_at_exit) descriptor->KeepConnectionsUntilClosed();
+  });
   KeepLocks({.global = &global,
              .options = &options,
              .session = attempt.session.get(),

@@ -23,6 +23,7 @@
 #include "client/cli/run/take_lock.h"
 #include "client/lib/session.h"
 #include "src/base/durations.h"
+#include "src/base/features.h"
 
 namespace holdfast::cli {
 namespace {
@@ -95,7 +96,7 @@ int LockAndRun(const GlobalOptions& global, const RunOptions& options, Signals& 
   ErrorStream errors;
   const Report report(global, &errors, options.quiet);
   client::BootTimer wake;
-  const Holder holder{.client_name = "holdfast run",
+  const Holder holder{.client_name = kRunClientName,
                       .program = options.command[0],
                       .environment = CurrentEnvironment()};
   Attempt attempt = TakeLockOrDie(global, options, holder, report, signals, &wake);

@@ -61,8 +61,9 @@ CLI::Option* DefineOnLost(CLI::App* app, LockOptions* to) {
 }
 
 void DefineQuiet(CLI::App* app, LockOptions* to) {
-  app->add_flag("--quiet", to->quiet,
-                "do not report a busy lock or progress; errors and a lost lock are still reported");
+  app->add_flag(
+      "--quiet", to->quiet,
+      "print no busy lock, progress or success; errors and a lost lock are still reported");
 }
 
 }  // namespace

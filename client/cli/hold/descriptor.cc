@@ -2,6 +2,7 @@
 #include "client/cli/hold/descriptor.h"
 
 #include <fcntl.h>
+#include <poll.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -16,13 +17,13 @@
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "client/lib/stop.h"
+#include "client/cli/process/self.h"
 #include "src/base/status.h"
 
 namespace holdfast::cli {
 namespace {
 
-constexpr absl::Duration kCloseCheckInterval = absl::Milliseconds(50);
+constexpr int kCloseCheckIntervalMs = 50;
 
 struct flock ByteLock(short type, off_t byte) {
   struct flock lock = {};
@@ -62,34 +63,49 @@ absl::StatusOr<std::unique_ptr<Descriptor>> Descriptor::Mark(int fd) {
   return std::unique_ptr<Descriptor>(new Descriptor(reopened, byte));
 }
 
+void Descriptor::AwaitClose() const {
+  // This waits for a write lock. A descriptor that is only for reading has to be polled.
+  const struct flock reader = ByteLock(F_RDLCK, byte_);
+  fcntl(reopened_, F_OFD_SETLKW, &reader);
+  for (;; poll(nullptr, 0, kCloseCheckIntervalMs)) {
+    struct flock other = ByteLock(F_WRLCK, byte_);
+    if (fcntl(reopened_, F_OFD_GETLK, &other) == 0 && other.l_type == F_UNLCK) return;
+  }
+}
+
 void Descriptor::Watch(client::BootTimer* wake) {
   std::thread([this, wake] {
-    // This waits for a write lock. A descriptor that is only for reading has to be polled.
-    const struct flock reader = ByteLock(F_RDLCK, byte_);
-    fcntl(reopened_, F_OFD_SETLKW, &reader);
-    for (;; client::Pause(kCloseCheckInterval, {})) {
-      struct flock other = ByteLock(F_WRLCK, byte_);
-      if (fcntl(reopened_, F_OFD_GETLK, &other) == 0 && other.l_type == F_UNLCK) break;
-    }
+    AwaitClose();
     closed_ = true;
     wake->Wake();
   }).detach();
 }
 
-std::vector<pid_t> Descriptor::Holders() const {
+void Descriptor::KeepConnectionsUntilClosed() const {
+  if (fork() != 0) return;
+  BecomeHelper("hf-anchor");
+  AwaitClose();
+  _exit(0);
+}
+
+bool Descriptor::IsOpenIn(pid_t pid) const {
   const std::string range = absl::StrCat(" ", byte_, " ", byte_);
+  bool holds = false;
+  VisitFolder(absl::StrCat("/proc/", pid, "/fdinfo"), [&](const std::filesystem::path& path) {
+    std::ifstream info(path);
+    for (std::string line; std::getline(info, line);) {
+      holds |= absl::StartsWith(line, "lock:") && absl::EndsWith(line, range);
+    }
+  });
+  return holds;
+}
+
+std::vector<pid_t> Descriptor::Holders() const {
   std::vector<pid_t> holders;
   VisitFolder("/proc", [&](const std::filesystem::path& process) {
     pid_t pid = 0;
     if (!absl::SimpleAtoi(process.filename().string(), &pid) || pid == getpid()) return;
-    bool holds = false;
-    VisitFolder(process / "fdinfo", [&](const std::filesystem::path& path) {
-      std::ifstream info(path);
-      for (std::string line; std::getline(info, line);) {
-        holds |= absl::StartsWith(line, "lock:") && absl::EndsWith(line, range);
-      }
-    });
-    if (holds) holders.push_back(pid);
+    if (IsOpenIn(pid)) holders.push_back(pid);
   });
   return holders;
 }

@@ -26,11 +26,19 @@ class Descriptor {
   // Wakes `wake` when it is closed. Both objects must live until the process ends.
   void Watch(client::BootTimer* wake);
   bool closed() const { return closed_; }
+  // Forks a helper that keeps this process's connections open until the descriptor is closed. So a
+  // daemon can tell the end of the script, which in a container kills this process and the helper,
+  // from the death of this process alone. Call it after closing the own copy of the descriptor.
+  void KeepConnectionsUntilClosed() const;
   // The processes that have it open, as far as this user can see.
   std::vector<pid_t> Holders() const;
+  bool IsOpenIn(pid_t pid) const;
 
  private:
   Descriptor(int reopened, off_t byte) : reopened_(reopened), byte_(byte) {}
+
+  // Async-signal-safe.
+  void AwaitClose() const;
 
   const int reopened_;  // the same file, without a share in the lock
   const off_t byte_;

@@ -47,11 +47,12 @@ absl::StatusOr<int> RunDetachable(const std::function<int(const Detach&)>& body)
     prctl(PR_SET_PDEATHSIG, SIGUSR2);
     if (getppid() != parent) _exit(kExitUnavailable);
     signal(SIGPIPE, SIG_IGN);  // a reader such as `head -1` must not end it unnoticed
-    _exit(body([&] {
+    _exit(body([&](const std::function<void()>& last_step) {
       setsid();
       const int null = open("/dev/null", O_RDWR | O_CLOEXEC);
       for (const int fd : inherited) dup2(null, fd);
       prctl(PR_SET_PDEATHSIG, 0);
+      last_step();
       if (write(detached[1], &byte, 1) != 1) _exit(kExitUnavailable);
     }));
   }

@@ -10,8 +10,9 @@
 namespace holdfast::cli {
 
 // Leaves the caller's session and closes all inherited descriptors, so that neither a signal to
-// the caller's process group nor a reader of its pipes is affected.
-using Detach = std::function<void()>;
+// the caller's process group nor a reader of its pipes is affected. It then calls `last_step`, and
+// lets the foreground process return.
+using Detach = std::function<void(const std::function<void()>& last_step)>;
 
 // Runs `body` in a child process. Returns 0 once that has called Detach, or else its exit code.
 // Until then the child dies with this process. Call it before any thread is started.

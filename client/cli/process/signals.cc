@@ -66,6 +66,10 @@ void Signals::Restore() const {
   pthread_sigmask(SIG_SETMASK, &original_mask_, nullptr);
 }
 
+void IgnoreSignals(std::initializer_list<int> signals) {
+  for (const int number : signals) signal(number, SIG_IGN);
+}
+
 void DieOf(int signal) {
   ::signal(signal, SIG_DFL);
   const sigset_t only = SignalSetOf(signal);

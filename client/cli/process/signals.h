@@ -6,6 +6,7 @@
 
 #include <signal.h>
 
+#include <initializer_list>
 #include <optional>
 
 namespace holdfast::cli {
@@ -44,6 +45,9 @@ class Signals {
 };
 
 sigset_t SignalSetOf(int signal);
+
+// Also discards those that are pending.
+void IgnoreSignals(std::initializer_list<int> signals);
 
 // Ends this process as the signal would have.
 [[noreturn]] void DieOf(int signal);

@@ -115,10 +115,12 @@ client::SessionOptions SessionOptionsFor(const client::Dialer& dialer, size_t tu
   session.release_on_disconnect =
       options.release_on_disconnect || options.reconnect_grace == absl::ZeroDuration();
   // Without its address a connection is never direct, and proves nothing about this process.
-  if (holder.works_elsewhere) session.address.clear();
+  const bool direct = !holder.works_elsewhere || holder.releases_at_exit;
+  if (!direct) session.address.clear();
+  session.release_at_exit = holder.releases_at_exit;
   const auto keeper = std::make_shared<ConnectionKeeper>();
   session.reconnect = [dial = std::move(session.reconnect), keeper,
-                       direct = !holder.works_elsewhere](const client::ResumeAttempt& attempt) {
+                       direct](const client::ResumeAttempt& attempt) {
     auto dialed = dial(attempt);
     if (dialed.ok() && !direct) dialed->address.clear();
     if (!dialed.ok() || !direct) return dialed;
@@ -128,8 +130,7 @@ client::SessionOptions SessionOptionsFor(const client::Dialer& dialer, size_t tu
     keeper->KeepCurrent();
     return dialed;
   };
-  session.on_event = [wake, keeper, report,
-                      direct = !holder.works_elsewhere](const client::SessionEvent& event) {
+  session.on_event = [wake, keeper, report, direct](const client::SessionEvent& event) {
     if (direct && event.kind == client::SessionEvent::Kind::kBack) keeper->KeepCurrent();
     Tell(report, event);
     wake->Wake();

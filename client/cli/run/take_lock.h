@@ -23,6 +23,9 @@ struct Holder {
   Environment environment;  // names the outer runs, whose locks it may re-enter
   // The work is in other processes, so the end of this one frees nothing before a lease has passed.
   bool works_elsewhere = false;
+  // With `works_elsewhere`: the connection stays open for as long as that work lasts. So the end of
+  // both this process and the connection is a release.
+  bool releases_at_exit = false;
 };
 
 struct Attempt {

@@ -92,6 +92,7 @@ struct OpenSession {
   std::shared_ptr<const DirectPeer> direct = nullptr;
   bool from_other_store = false;  // resume: its last daemon is configured with another store
   bool reports_health = false;    // the "health" feature
+  bool releases_at_exit = false;  // the "release-at-exit" feature
   // A stationary session serves one hold of the HTTP API. The server pings in the client's place,
   // and the session never moves. Another daemon may still resume it to release its hold. Only with
   // `survives_breaks`.

@@ -15,6 +15,7 @@ SessionTerms::SessionTerms(const OpenSession& command, const EngineOptions& opti
       detachable_(command.detachable),
       survives_breaks_(command.survives_breaks),
       stationary_(command.stationary),
+      releases_at_exit_(command.releases_at_exit),
       direct_(command.direct) {}
 
 SessionTerms SessionTerms::AfterResume(const OpenSession& command) const {

@@ -59,6 +59,8 @@ class SessionTerms {
   // The server has opened the session for one hold of the HTTP API, and pings in the client's
   // place.
   bool stationary() const { return stationary_; }
+  // The "release-at-exit" feature: a direct client's work ends with its process and its connection.
+  bool releases_at_exit() const { return releases_at_exit_; }
   // The client's process; null unless the connection is direct.
   const DirectPeer* direct() const { return direct_.get(); }
 
@@ -69,6 +71,7 @@ class SessionTerms {
   bool detachable_;
   bool survives_breaks_;
   bool stationary_;
+  bool releases_at_exit_;
   std::shared_ptr<const DirectPeer> direct_;
 };
 
@@ -173,6 +176,8 @@ struct Session {
   IdList waiters;
   // ---- Written by acquire_sets.cc
   IdList sets;  // its pending AcquireAll commands
+  // ---- Written by session_lifecycle.cc
+  bool dropped_by_client = false;  // the client's side ended the latest stream that has ended
   // ---- Written by admission.cc
   size_t tries = 0;  // attempts at the store, each of which may become another hold
 

@@ -108,6 +108,7 @@ void SessionLifecycle::Handle(const ChannelClosed& command) {
   ctx_.sessions.NoteChannelGone(*session);
   if (session->ending()) return;
   const EndCause cause = CauseOf(command.how);
+  session->dropped_by_client = cause == EndCause::kDropped;
   if (OutcomeOf(*session, cause) != EndOutcome::kWait) return End(*session, cause);
   if (ctx_.draining) LimitLinger(*session);
   NoteReliance(*session, command.how);
@@ -200,14 +201,34 @@ void SessionLifecycle::NoteReliance(Session& session, StreamEnd how) {
 
 bool SessionLifecycle::EndIfExited(Session& session) {
   if (session.terms.direct() == nullptr || !session.terms.direct()->HasExited()) return false;
+  // Another process may still do the work, and keep the connection open.
+  const bool releases = session.terms.releases_at_exit();
+  if (releases && (session.channel() != 0 || !session.dropped_by_client)) return false;
   // A process that outlived its stream may have released its holds through another daemon.
-  if (session.channel() == 0 && ctx_.now - NotNull(session.disconnect()).at > kExitDelay) {
+  const bool may_have_moved =
+      session.channel() == 0 && ctx_.now - NotNull(session.disconnect()).at > kExitDelay;
+  if (may_have_moved) {
     for (const LocalId id : session.holds) RecordAbandoned(holds_.Get(id), ctx_);
   }
   // None of its attempts to resume is the live one now, so this one may release.
   if (!session.confirmed()) ctx_.sessions.Confirm(session);
+  if (releases && !may_have_moved) ReleaseForClient(session);
   End(session, EndCause::kExited);
   return true;
+}
+
+void SessionLifecycle::ReleaseForClient(const Session& session) {
+  if (session.holds.size() > limits::kMaxHoldsToResume) return;  // too many for one step
+  for (const LocalId id : session.holds) {
+    const Hold& hold = holds_.Get(id);
+    if (hold.lost || hold.partial || hold.being_released()) continue;
+    Release release;
+    release.head.received = ctx_.now;
+    release.name = hold.key->name;
+    release.owner = hold.owner;
+    release.hold_id = hold.hold_id;
+    releases_.Handle(std::move(release));
+  }
 }
 
 void SessionLifecycle::End(Session& session, EndCause cause) {

@@ -15,6 +15,7 @@
 #include "src/engine/holding/holds.h"
 #include "src/engine/multikey/acquire_sets.h"
 #include "src/engine/observe/watches.h"
+#include "src/engine/requests/releases.h"
 #include "src/engine/session/resumes.h"
 #include "src/engine/waiting/wait_queue.h"
 
@@ -23,13 +24,14 @@ namespace holdfast::engine {
 class SessionLifecycle {
  public:
   SessionLifecycle(Context* ctx, Holds* holds, WaitQueue* queue, AcquireSets* sets,
-                   Watches* watches, Resumes* resumes)
+                   Watches* watches, Resumes* resumes, Releases* releases)
       : ctx_(*ctx),
         holds_(*holds),
         queue_(*queue),
         sets_(*sets),
         watches_(*watches),
-        resumes_(*resumes) {}
+        resumes_(*resumes),
+        releases_(*releases) {}
 
   void Handle(OpenSession command);
   void Handle(const Ping& command);
@@ -70,6 +72,8 @@ class SessionLifecycle {
   void NoteReliance(Session& session, StreamEnd how);
   // Returns whether the client's process has ended, and with it the session.
   bool EndIfExited(Session& session);
+  // Releases each hold as its client would. The responses go to no channel.
+  void ReleaseForClient(const Session& session);
   // The session counts as ended from now on. A deferred task disposes of its waiters and holds.
   void End(Session& session, EndCause cause);
   // Deletes the record. If `why` is an error, the stream is ended with it.
@@ -81,6 +85,7 @@ class SessionLifecycle {
   AcquireSets& sets_;
   Watches& watches_;
   Resumes& resumes_;
+  Releases& releases_;
   std::optional<BootTime> linger_until_;
 };
 
