@@ -20,28 +20,14 @@
 #include "absl/strings/str_replace.h"
 #include "server/process/library_log.h"
 #include "src/base/limits.h"
+#include "src/base/terminal_text.h"
 
 namespace holdfast::server {
 namespace {
 
-// Terminals obey the control characters U+0080 to U+009F too. The escape is also valid JSON.
-std::string EscapeC1(absl::string_view text) {
-  std::string escaped;
-  for (size_t i = 0; i < text.size(); ++i) {
-    const auto next = static_cast<unsigned char>(i + 1 < text.size() ? text[i + 1] : 0);
-    if (text[i] == '\xc2' && next >= 0x80 && next <= 0x9f) {
-      absl::StrAppend(&escaped, "\\u00", absl::Hex(next));
-      ++i;
-    } else {
-      escaped.push_back(text[i]);
-    }
-  }
-  return escaped;
-}
-
 // What would break a line or a terminal; an apostrophe does neither.
 std::string EscapeLine(absl::string_view text) {
-  return EscapeC1(absl::StrReplaceAll(absl::Utf8SafeCEscape(text), {{"\\'", "'"}}));
+  return EscapeUnicodeControls(absl::StrReplaceAll(absl::Utf8SafeCEscape(text), {{"\\'", "'"}}));
 }
 
 constexpr char kJsonPattern[] = R"({"time":"%Y-%m-%dT%H:%M:%S.%eZ",%v})";
@@ -78,15 +64,16 @@ absl::string_view LevelName(LogLevel level) {
 }
 
 std::string JsonString(absl::string_view text) {
-  return EscapeC1(nlohmann::json(std::string(text))
-                      .dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
+  return EscapeUnicodeControls(nlohmann::json(std::string(text))
+                                   .dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
 }
 
 std::string TextValue(absl::string_view value) {
   const auto is_special = [](char c) {
     return absl::ascii_iscntrl(static_cast<unsigned char>(c)) || absl::StrContains(" \"=\\\xc2", c);
   };
-  const bool plain = !value.empty() && std::ranges::none_of(value, is_special);
+  const bool plain = !value.empty() && std::ranges::none_of(value, is_special) &&
+                     EscapeUnicodeControls(value).size() == value.size();
   return plain ? std::string(value) : absl::StrCat("\"", EscapeLine(value), "\"");
 }
 

@@ -7,6 +7,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
+#include "src/base/terminal_text.h"
 
 namespace holdfast::cli {
 
@@ -31,7 +32,7 @@ std::string Plain(absl::string_view text) {
     absl::StrAppend(&plain, is_control ? absl::CHexEscape(character) : std::string(character));
     i += length - 1;
   }
-  return plain;
+  return EscapeUnicodeControls(plain);
 }
 
 }  // namespace holdfast::cli

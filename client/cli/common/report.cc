@@ -18,6 +18,7 @@
 #include "src/base/clock.h"
 #include "src/base/durations.h"
 #include "src/base/status.h"
+#include "src/base/terminal_text.h"
 
 namespace holdfast::cli {
 namespace {
@@ -108,7 +109,7 @@ std::string Line(const json& object) {
 }  // namespace
 
 void Report::Answer(const json& object, absl::string_view text) const {
-  std::cout << (global_.json ? Line(object) : std::string(text)) << std::flush;
+  std::cout << EscapeUnicodeControls(global_.json ? Line(object) : std::string(text)) << std::flush;
 }
 
 void Report::Note(absl::string_view event, absl::string_view message) const {
@@ -128,6 +129,7 @@ void Report::Flush(absl::Duration timeout) const {
 }
 
 void Report::WriteError(std::string line) const {
+  line = EscapeUnicodeControls(line);
   if (errors_ != nullptr) return errors_->Write(std::move(line));
   std::cerr << line;
 }
@@ -176,7 +178,7 @@ void Report::Busy(const std::string& key, const v1::AcquireResponse& answer) con
     object["holders_hidden"] = true;
   }
   if (global_.json) {
-    std::cout << Line(object) << std::flush;
+    Answer(object, "");
   } else {
     WriteError(absl::StrCat("holdfast: ", text, "\n"));
   }
