@@ -13,6 +13,7 @@
 
 #include "client/cli/commands/commands.h"
 #include "client/cli/common/options.h"
+#include "client/cli/common/report.h"
 #include "client/cli/process/self.h"
 
 #if GRPC_CPP_VERSION_MINOR >= 65  // logs through Abseil
@@ -49,6 +50,9 @@ int main(int argc, char** argv) {
   }
   auto& line = std::get<CommandLine>(parsed);
   line.global.program = argv[0];
+  for (const std::string& warning : line.global.warnings) {
+    Report(line.global).Note("warning", "warning: " + warning);
+  }
   return std::visit([&](const auto& options) { return Execute(line.global, options); },
                     line.command);
 }

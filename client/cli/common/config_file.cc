@@ -22,6 +22,7 @@ namespace {
 using Values = std::map<std::string, std::string>;
 
 constexpr size_t kMaxConfigBytes = 64 << 10;
+constexpr absl::string_view kByteOrderMark = "\xEF\xBB\xBF";
 
 // The daemon's Debian package lets users outside its group list the folder, but not enter it.
 absl::StatusOr<std::string> ReadForbidden(const std::filesystem::path& path) {
@@ -47,7 +48,7 @@ absl::StatusOr<std::string> ReadConfigText(const std::string& path, bool require
   if (ferror(file.get()) != 0) return absl::InvalidArgumentError(strerror(errno));
   if (text.size() > kMaxConfigBytes) return absl::InvalidArgumentError("it is larger than 64 KiB");
   if (absl::StrContains(text, '\0')) return absl::InvalidArgumentError("it is not UTF-8 text");
-  return std::string(absl::StripPrefix(text, "\xEF\xBB\xBF"));
+  return text;
 }
 
 // Without its quotes and a comment behind it.
@@ -96,28 +97,42 @@ absl::Status ReadLine(absl::string_view line, absl::Span<const ConfigVariable> v
   return absl::OkStatus();
 }
 
+// For a valid line. Empty if systemd reads it alike.
+absl::string_view DifferenceInSystemd(absl::string_view line, bool follows_mark) {
+  if (follows_mark) return "ignores this line; remove the file's byte order mark";
+  if (absl::StartsWith(line, "export ")) return "ignores this line; remove `export`";
+  const absl::string_view text = absl::StripAsciiWhitespace(line.substr(line.find('=') + 1));
+  const size_t quotes = absl::StartsWith(text, "\"") || absl::StartsWith(text, "'") ? 2 : 0;
+  const bool has_comment = ValueOf(text).value_or(text).size() + quotes < text.size();
+  return has_comment ? "reads the comment as part of the value; move it to a line of its own" : "";
+}
+
 }  // namespace
 
-absl::StatusOr<Values> ReadConfigFile(const std::string& path, bool required,
-                                      absl::Span<const ConfigVariable> variables) {
+absl::StatusOr<ConfigFile> ReadConfigFile(const std::string& path, bool required,
+                                          absl::Span<const ConfigVariable> variables) {
   const absl::StatusOr<std::string> text = ReadConfigText(path, required);
   if (!text.ok()) {
     return absl::Status(text.status().code(),
                         absl::StrCat("cannot read ", path, ": ", text.status().message()));
   }
-  Values values;
+  ConfigFile file;
   int number = 0;
   // Some editors end lines with CR alone.
   for (absl::string_view line :
        absl::StrSplit(*text, absl::StrContains(*text, '\n') ? '\n' : '\r')) {
     ++number;
+    const bool follows_mark = number == 1 && absl::ConsumePrefix(&line, kByteOrderMark);
     line = absl::StripAsciiWhitespace(line);
     if (line.empty() || line.front() == '#') continue;
-    if (const absl::Status read = ReadLine(line, variables, values); !read.ok()) {
+    if (const absl::Status read = ReadLine(line, variables, file.values); !read.ok()) {
       return absl::InvalidArgumentError(absl::StrCat(path, ":", number, ": ", read.message()));
     }
+    if (const absl::string_view how = DifferenceInSystemd(line, follows_mark); !how.empty()) {
+      file.warnings.push_back(absl::StrCat(path, ":", number, ": systemd's EnvironmentFile ", how));
+    }
   }
-  return values;
+  return file;
 }
 
 }  // namespace holdfast::cli

@@ -6,6 +6,7 @@
 
 #include <map>
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
@@ -20,10 +21,16 @@ struct ConfigVariable {
   bool is_secret = false;  // is refused, because every user reads the file
 };
 
-// The values by name. A file that exists but cannot be read or understood is an error: its caller
+struct ConfigFile {
+  std::map<std::string, std::string> values;  // by name
+  // About lines that systemd's EnvironmentFile reads differently. None has a value in it.
+  std::vector<std::string> warnings;
+};
+
+// A file that exists but cannot be read or understood is an error: its caller
 // would otherwise lock in another namespace than everybody else. No error has a value in it.
 // UNKNOWN means that the file is not `required`, and that its folder hides whether it exists.
-absl::StatusOr<std::map<std::string, std::string>> ReadConfigFile(
-    const std::string& path, bool required, absl::Span<const ConfigVariable> variables);
+absl::StatusOr<ConfigFile> ReadConfigFile(const std::string& path, bool required,
+                                          absl::Span<const ConfigVariable> variables);
 
 }  // namespace holdfast::cli

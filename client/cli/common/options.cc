@@ -216,19 +216,20 @@ absl::Status ApplyConfigFile(CLI::App& app, const std::vector<std::string>& argu
                          .is_path = absl::StartsWith(option->get_type_name(), "FILE"),
                          .is_secret = option == token});
   }
-  auto values = ReadConfigFile(path, /*required=*/config->count() > 0, variables);
-  if (absl::IsUnknown(values.status())) {  // as after installing the daemon's package of 0.3.0
-    err << "holdfast: warning: " << values.status().message() << "\n";
-    values.emplace();
+  auto file = ReadConfigFile(path, /*required=*/config->count() > 0, variables);
+  if (absl::IsUnknown(file.status())) {  // as after installing the daemon's package of 0.3.0
+    err << "holdfast: warning: " << file.status().message() << "\n";
+    file.emplace();
   }
-  if (!values.ok()) return values.status();
+  if (!file.ok()) return file.status();
+  global.warnings = file->warnings;
   for (CLI::Option* const option : options) {
     const std::string flag = option->get_name();
-    const auto value = values->find(VariableOf(flag));
+    const auto value = file->values.find(VariableOf(flag));
     std::string source = HasOption(arguments, flag) ? flag : VariableOf(flag);
     // A token file would override the token, which ranks higher here.
     const bool is_outranked = flag == "--auth-token-file" && token->count() > 0;
-    if (option->count() == 0 && value != values->end() && !is_outranked) {
+    if (option->count() == 0 && value != file->values.end() && !is_outranked) {
       source = path;
       try {
         option->add_result(value->second)->run_callback();

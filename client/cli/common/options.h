@@ -33,7 +33,8 @@ struct GlobalOptions {
   client::AuthOptions auth;
   std::string ns;  // empty: the daemon's default namespace
   bool json = false;
-  std::vector<Setting> settings;  // the address, the namespace, and all others that are set
+  std::vector<Setting> settings;      // the address, the namespace, and all others that are set
+  std::vector<std::string> warnings;  // about the configuration file
 };
 
 // What `run` does to the command when the lock is lost.
