@@ -2,7 +2,6 @@
 #include "client/lib/bearer_token.h"
 
 #include <algorithm>
-#include <fstream>
 #include <mutex>
 #include <string>
 #include <utility>
@@ -10,22 +9,23 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "src/base/status.h"
+#include "src/files/small_file.h"
 
 namespace holdfast::client {
 namespace {
 
-constexpr std::streamsize kMaxTokenFileBytes = 65'536;
+constexpr size_t kMaxTokenFileBytes = 65'536;
 
 absl::StatusOr<std::string> ReadToken(const AuthOptions& auth) {
   std::string token = auth.token;
   if (!auth.token_file.empty()) {
-    std::ifstream file(auth.token_file, std::ios::binary);
-    token.resize(kMaxTokenFileBytes);
-    if (!file.read(token.data(), kMaxTokenFileBytes).eof()) {
+    absl::StatusOr<std::string> text = ReadSmallFile(auth.token_file, kMaxTokenFileBytes);
+    if (!text.ok()) {
       return Fail(Reason::kInvalidField, "token_file",
-                  absl::StrCat("the token file ", auth.token_file, " is unreadable or too large"));
+                  absl::StrCat("the token file ", auth.token_file,
+                               " is unreadable or too large: ", text.status().message()));
     }
-    token.resize(static_cast<size_t>(file.gcount()));
+    token = *std::move(text);
   }
   absl::StripAsciiWhitespace(&token);
   if (token.empty() || !std::all_of(token.begin(), token.end(), absl::ascii_isgraph)) {

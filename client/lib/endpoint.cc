@@ -5,8 +5,6 @@
 #include <grpcpp/security/credentials.h>
 
 #include <algorithm>
-#include <fstream>
-#include <iterator>
 #include <vector>
 
 #include "absl/strings/match.h"
@@ -20,6 +18,7 @@
 #include "src/base/clock.h"
 #include "src/base/pem.h"
 #include "src/base/status.h"
+#include "src/files/small_file.h"
 
 namespace holdfast::client {
 namespace {
@@ -66,10 +65,13 @@ bool IsLoopback(absl::string_view address) {
 
 absl::StatusOr<PemFile> Read(const char* option, const std::string& path) {
   PemFile read{absl::StrCat(option, "=", path), ""};
-  std::ifstream file(path, std::ios::binary);
-  read.text.assign(std::istreambuf_iterator<char>(file), {});
-  if (file.good() || file.eof()) return read;
-  return Fail(Reason::kInvalidField, "", absl::StrCat(read.where, ": cannot read the file"));
+  absl::StatusOr<std::string> text = ReadSmallFile(path);
+  if (!text.ok()) {
+    return Fail(Reason::kInvalidField, "",
+                absl::StrCat(read.where, ": cannot read the file: ", text.status().message()));
+  }
+  read.text = *std::move(text);
+  return read;
 }
 
 absl::Status AddIdentity(const TlsOptions& tls, grpc::SslCredentialsOptions& to) {

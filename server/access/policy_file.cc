@@ -9,8 +9,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/access/policy_parser.h"
-#include "server/config/yaml_document.h"
 #include "server/process/log.h"
+#include "src/files/small_file.h"
 
 namespace holdfast::server {
 namespace {

@@ -13,6 +13,7 @@
 #include "server/config/yaml_document.h"
 #include "src/base/empty_values.h"
 #include "src/base/status.h"
+#include "src/files/small_file.h"
 
 namespace holdfast::server {
 namespace {

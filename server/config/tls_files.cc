@@ -4,9 +4,9 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "server/config/yaml_document.h"
 #include "server/process/log.h"
 #include "src/base/status.h"
+#include "src/files/small_file.h"
 
 namespace holdfast::server {
 namespace {

@@ -1,17 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/config/yaml_document.h"
 
-#include <fcntl.h>
-#include <unistd.h>
 #include <yaml-cpp/eventhandler.h>
 
 #include <algorithm>
-#include <array>
-#include <cerrno>
 #include <sstream>
-#include <system_error>
 
-#include "absl/cleanup/cleanup.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_split.h"
 
@@ -19,7 +13,6 @@ namespace holdfast::server {
 namespace {
 
 constexpr size_t kMaxYamlDocuments = 16;
-constexpr size_t kMaxSmallFileBytes = size_t{4} << 20;
 
 // Notes where the latest document began, and ignores its contents.
 class DocumentStarts final : public YAML::EventHandler {
@@ -84,10 +77,6 @@ void CheckLineEnds(const std::string& text) {
   }
 }
 
-absl::Status LastFileError() {
-  return absl::InvalidArgumentError(std::generic_category().message(errno));
-}
-
 }  // namespace
 
 std::vector<YAML::Node> LoadYamlDocuments(const std::string& text) {
@@ -102,21 +91,6 @@ std::vector<YAML::Node> LoadYamlDocuments(const std::string& text) {
     }
   }
   return YAML::LoadAll(text);
-}
-
-absl::StatusOr<std::string> ReadSmallFile(const std::string& path) {
-  const int file = open(path.c_str(), O_RDONLY | O_CLOEXEC);
-  if (file < 0) return LastFileError();
-  const absl::Cleanup close_file = [file] { close(file); };
-  std::string text;
-  std::array<char, 16384> buffer;
-  while (text.size() <= kMaxSmallFileBytes) {
-    const ssize_t count = read(file, buffer.data(), buffer.size());
-    if (count == 0) return text;
-    if (count < 0 && errno != EINTR) return LastFileError();
-    if (count > 0) text.append(buffer.data(), static_cast<size_t>(count));
-  }
-  return absl::InvalidArgumentError("it is larger than 4 MiB");
 }
 
 }  // namespace holdfast::server

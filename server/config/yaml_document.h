@@ -8,16 +8,11 @@
 #include <string>
 #include <vector>
 
-#include "absl/status/statusor.h"
-
 namespace holdfast::server {
 
 // The documents of a text, at most 16. Throws YAML::Exception like YAML::LoadAll, which never
 // returns for some invalid texts, such as a single comma. It also throws for line ends that
 // YAML::LoadAll would misread, such as CR alone.
 std::vector<YAML::Node> LoadYamlDocuments(const std::string& text);
-
-// The contents of a file of at most 4 MiB. The error's message is the cause, without the path.
-absl::StatusOr<std::string> ReadSmallFile(const std::string& path);
 
 }  // namespace holdfast::server

@@ -6,8 +6,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/config/store_factory.h"
-#include "server/config/yaml_document.h"
 #include "src/base/pem.h"
+#include "src/files/small_file.h"
 
 namespace holdfast::server {
 namespace {

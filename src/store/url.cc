@@ -2,7 +2,6 @@
 #include "src/store/url.h"
 
 #include <algorithm>
-#include <fstream>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
@@ -13,11 +12,10 @@
 #include "absl/strings/strip.h"
 #include "src/base/hex.h"
 #include "src/base/status.h"
+#include "src/files/small_file.h"
 
 namespace holdfast {
 namespace {
-
-constexpr size_t kMaxFileBytes = size_t{1} << 20;
 
 bool HasPassword(absl::string_view text) {
   return absl::StrContains(absl::AsciiStrToLower(text), "password=");
@@ -127,15 +125,20 @@ absl::Status UrlError(absl::string_view part, absl::string_view what) {
 
 absl::StatusOr<PemFile> ReadUrlFile(absl::string_view option, const std::string& path) {
   PemFile read{absl::StrCat("store URL: ", option, " ", path), ""};
-  std::ifstream file(path, std::ios::binary);
-  read.text.resize(kMaxFileBytes + 1);
-  file.read(read.text.data(), static_cast<std::streamsize>(read.text.size()));
-  read.text.resize(static_cast<size_t>(file.gcount()));
-  if (file.bad() || read.text.empty() || read.text.size() > kMaxFileBytes) {
+  absl::StatusOr<std::string> text = ReadSmallFile(path);
+  if (!text.ok() || text->empty()) {
     return absl::InvalidArgumentError(
-        absl::StrCat(read.where, ": it is unreadable, empty or too large"));
+        absl::StrCat(read.where, ": it is unreadable, empty or too large",
+                     text.ok() ? "" : absl::StrCat(" (", text.status().message(), ")")));
   }
+  read.text = *std::move(text);
   return read;
+}
+
+absl::Status CheckFileLimits(absl::string_view option, const std::string& path) {
+  const absl::Status read = path.empty() ? absl::OkStatus() : ReadSmallFile(path).status();
+  if (!absl::IsOutOfRange(read) && !absl::IsDeadlineExceeded(read)) return absl::OkStatus();
+  return UrlError(option, absl::StrCat(path, ": ", read.message()));
 }
 
 absl::Status ReadLoginFile(absl::string_view option, const std::string& path, std::string* to) {

@@ -49,7 +49,10 @@ absl::Status UrlError(absl::string_view part, absl::string_view what);
 
 // The file that a URL's option names. The error names the option and the path.
 absl::StatusOr<PemFile> ReadUrlFile(absl::string_view option, const std::string& path);
-// The same for a user or password, without its line end. An empty path leaves `to` as it is.
+// For a file that a library reads without limits: refuses one that is too large, or a silent pipe.
+// Any other fault, such as a missing file, is left to that library. The path may be empty.
+absl::Status CheckFileLimits(absl::string_view option, const std::string& path);
+// As ReadUrlFile, for a user or password, without its line end. An empty path leaves `to` as it is.
 absl::Status ReadLoginFile(absl::string_view option, const std::string& path, std::string* to);
 
 absl::Status PercentDecode(absl::string_view part, absl::string_view text, std::string* out);

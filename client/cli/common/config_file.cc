@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/cli/common/config_file.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <cerrno>
-#include <cstdio>
-#include <cstring>
 #include <filesystem>
-#include <memory>
 #include <vector>
 
 #include "absl/strings/ascii.h"
@@ -15,6 +14,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "src/files/small_file.h"
 
 namespace holdfast::cli {
 namespace {
@@ -39,15 +39,13 @@ absl::StatusOr<std::string> ReadForbidden(const std::filesystem::path& path) {
 }
 
 absl::StatusOr<std::string> ReadConfigText(const std::string& path, bool required) {
-  const std::unique_ptr<FILE, int (*)(FILE*)> file(fopen(path.c_str(), "re"), fclose);
-  if (file == nullptr && !required && (errno == ENOENT || errno == ENOTDIR)) return "";
-  if (file == nullptr && !required && errno == EACCES) return ReadForbidden(path);
-  if (file == nullptr) return absl::InvalidArgumentError(strerror(errno));
-  std::string text(kMaxConfigBytes + 1, '\0');
-  text.resize(fread(text.data(), 1, text.size(), file.get()));
-  if (ferror(file.get()) != 0) return absl::InvalidArgumentError(strerror(errno));
-  if (text.size() > kMaxConfigBytes) return absl::InvalidArgumentError("it is larger than 64 KiB");
-  if (absl::StrContains(text, '\0')) return absl::InvalidArgumentError("it is not UTF-8 text");
+  absl::StatusOr<std::string> text = ReadSmallFile(path, kMaxConfigBytes);
+  if (!text.ok() && !required && access(path.c_str(), R_OK) != 0) {
+    if (errno == ENOENT || errno == ENOTDIR) return "";
+    if (errno == EACCES) return ReadForbidden(path);
+  }
+  if (!text.ok()) return absl::InvalidArgumentError(text.status().message());
+  if (absl::StrContains(*text, '\0')) return absl::InvalidArgumentError("it is not UTF-8 text");
   return text;
 }
 

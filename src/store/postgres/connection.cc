@@ -97,6 +97,9 @@ absl::StatusOr<std::vector<Parameters>> HostsOf(const PostgresUrl& url,
   Parameters parameters = url.parameters;
   absl::Status status = ReadLoginFile("user_file", url.user_file, &parameters["user"]);
   status.Update(ReadLoginFile("password_file", url.password_file, &parameters["password"]));
+  for (const char* const option : {"passfile", "sslrootcert", "sslcert", "sslkey"}) {
+    if (status.ok()) status = CheckFileLimits(option, url.Parameter(option));
+  }
   if (!status.ok()) return status;
   parameters.try_emplace("fallback_application_name", "holdfastd");
   parameters["client_encoding"] = "UTF8";

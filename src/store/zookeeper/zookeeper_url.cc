@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/store/zookeeper/zookeeper_url.h"
 
-#include <fstream>
 #include <optional>
 #include <utility>
 
@@ -12,6 +11,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "src/files/small_file.h"
 #include "src/store/url.h"
 
 namespace holdfast::zookeeper {
@@ -75,13 +75,14 @@ absl::Status CheckLogin(const ZooKeeperUrl& url, bool has_login) {
 
 absl::Status ReadFile(const std::string& path, std::string* to) {
   if (path.empty()) return absl::OkStatus();
-  std::ifstream file(path, std::ios::binary);
-  std::string text(kMostFileBytes + 1, '\0');
-  file.read(text.data(), static_cast<std::streamsize>(text.size()));
-  const auto size = static_cast<size_t>(file.gcount());
-  if (size == 0) return absl::NotFoundError(absl::StrCat("cannot read ", path, ", or it is empty"));
-  if (size > kMostFileBytes) return absl::InvalidArgumentError(absl::StrCat(path, " is too long"));
-  absl::string_view line = absl::string_view(text).substr(0, size);
+  const absl::StatusOr<std::string> text = ReadSmallFile(path, kMostFileBytes);
+  if (absl::IsOutOfRange(text.status())) {
+    return absl::InvalidArgumentError(absl::StrCat(path, " is too long"));
+  }
+  if (!text.ok() || text->empty()) {
+    return absl::NotFoundError(absl::StrCat("cannot read ", path, ", or it is empty"));
+  }
+  absl::string_view line = *text;
   absl::ConsumeSuffix(&line, "\n");
   absl::ConsumeSuffix(&line, "\r");
   *to = std::string(line);

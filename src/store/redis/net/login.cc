@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/store/redis/net/login.h"
 
-#include <fstream>
 #include <string>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "src/files/small_file.h"
 
 namespace holdfast::redis {
 namespace {
@@ -14,16 +14,15 @@ constexpr size_t kMostBytes = 4096;
 
 absl::Status Read(const std::string& path, std::string* to) {
   if (path.empty()) return absl::OkStatus();
-  std::ifstream file(path, std::ios::binary);
-  std::string text(kMostBytes + 1, '\0');
-  file.read(text.data(), static_cast<std::streamsize>(text.size()));
-  const auto size = static_cast<size_t>(file.gcount());
-  if (file.is_open() && !file.bad() && size == 0) {
-    return absl::InvalidArgumentError(absl::StrCat(path, " is empty"));
+  const absl::StatusOr<std::string> text = ReadSmallFile(path, kMostBytes);
+  if (absl::IsOutOfRange(text.status())) {
+    return absl::InvalidArgumentError(absl::StrCat(path, " is too long"));
   }
-  if (file.bad() || size == 0) return absl::NotFoundError(absl::StrCat("cannot read ", path));
-  if (size > kMostBytes) return absl::InvalidArgumentError(absl::StrCat(path, " is too long"));
-  absl::string_view line = absl::string_view(text).substr(0, size);
+  if (!text.ok()) {
+    return absl::NotFoundError(absl::StrCat("cannot read ", path, ": ", text.status().message()));
+  }
+  if (text->empty()) return absl::InvalidArgumentError(absl::StrCat(path, " is empty"));
+  absl::string_view line = *text;
   absl::ConsumeSuffix(&line, "\n");
   absl::ConsumeSuffix(&line, "\r");
   *to = std::string(line);

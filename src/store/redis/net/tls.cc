@@ -12,6 +12,7 @@
 #include "build_features.h"
 #include "src/base/status.h"
 #include "src/store/redis/net/unreachable.h"
+#include "src/store/url.h"
 
 #if HOLDFAST_WITH_REDIS_TLS
 #include <hiredis/hiredis_ssl.h>
@@ -62,6 +63,10 @@ absl::Status LoadFiles(SSL_CTX* ctx, const RedisUrl& url) {
     return Fail(Reason::kInvalidField, "store",
                 absl::StrCat("store URL: ", option, " ", file, ": ", OpenSslError()));
   };
+  absl::Status bounded = CheckFileLimits("cacert", url.ca_file);
+  if (bounded.ok()) bounded = CheckFileLimits("cert", url.cert_file);
+  if (bounded.ok()) bounded = CheckFileLimits("key", url.key_file);
+  if (!bounded.ok()) return bounded;
   if (url.ca_file.empty()) {
     SSL_CTX_set_default_verify_paths(ctx);
   } else if (SSL_CTX_load_verify_locations(ctx, url.ca_file.c_str(), nullptr) != 1) {
