@@ -122,6 +122,8 @@ groups:
       - alert: HoldfastLocksLostAtExit
         # Every daemon on the store reports these, so take the maximum.
         expr: max by (namespace, job, reason) (holdfast_exited_daemon_losses{reason!~"forced|taken_over"}) > 0
+        # A daemon can count as dead before its clients have resumed elsewhere.
+        for: 1m
         labels:
           severity: warning
         annotations:

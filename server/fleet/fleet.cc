@@ -27,6 +27,7 @@ Fleet::Fleet(FleetContext context, v1::DaemonInfo self)
       clients_(&context_),
       waiters_(&context_),
       history_(&context_),
+      moves_(&context_),
       busy_answers_(&context_, kBusyLookupTimeout, &ready_),
       reports_(&context_, kReportLookupTimeout, &ready_) {}
 
@@ -75,6 +76,7 @@ bool Fleet::Hold(engine::Event& event) {
     return is_report && reports_.Hold(event);
   }
   const auto* const opened = std::get_if<engine::SessionOpened>(&event.body);
+  if (opened != nullptr) moves_.OnOpened(event.channel, *opened);
   if (opened != nullptr && opened->client != nullptr) {
     clients_.AddSession(opened->session_id, opened->client);
     has_new_session_ = true;

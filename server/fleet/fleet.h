@@ -14,6 +14,7 @@
 #include "server/fleet/fleet_report.h"
 #include "server/fleet/heartbeat.h"
 #include "server/fleet/history_writer.h"
+#include "server/fleet/move_log.h"
 #include "server/fleet/waiter_publisher.h"
 
 namespace holdfast::server {
@@ -29,6 +30,10 @@ class Fleet {
       if (acquire->client != nullptr) clients_.AddCaller(acquire->client);
     } else if (const auto* const all = std::get_if<engine::AcquireAll>(&command)) {
       if (all->client != nullptr) clients_.AddCaller(all->client);
+    } else if (const auto* const open = std::get_if<engine::OpenSession>(&command)) {
+      if (open->resume) moves_.OnResume(*open);
+    } else if (const auto* const closed = std::get_if<engine::ChannelClosed>(&command)) {
+      moves_.OnChannelClosed(closed->channel);
     }
   }
   // The store is reachable again, or may have lost data.
@@ -55,6 +60,7 @@ class Fleet {
   ClientPublisher clients_;
   WaiterPublisher waiters_;
   HistoryWriter history_;
+  MoveLog moves_;
   std::vector<engine::Event> ready_;
   // Apart, so that a busy answer does not wait for a large report.
   AnswerQueue busy_answers_;

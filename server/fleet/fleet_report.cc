@@ -28,7 +28,10 @@ v1::ListDaemonsResponse ListOfDaemons(const FleetView& view, v1::DaemonInfo self
   list.set_daemon_id(view.own_id);
   list.set_truncated(daemons.size() > kMaxListedDaemons);
   daemons.resize(std::min(daemons.size(), kMaxListedDaemons));
-  for (const v1::DaemonInfo* daemon : daemons) *list.add_daemons() = *daemon;
+  for (const v1::DaemonInfo* daemon : daemons) {
+    v1::DaemonInfo& listed = *list.add_daemons() = *daemon;
+    listed.set_holds(view.RemainingHolds(*daemon));
+  }
   return list;
 }
 

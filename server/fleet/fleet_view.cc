@@ -97,6 +97,7 @@ void AddHoldsOfDeadDaemons(const InspectAnswer& answer, const FleetView& view,
   };
   for (const auto& [id, daemon] : view.daemons) {
     if (daemon.info.state() != v1::DAEMON_STATE_DEAD || id == view.own_id) continue;
+    if (view.RemainingHolds(daemon.info) == 0) continue;
     for (const HistoryEvent& grant : daemon.holds) {
       if (grant.name != answer.report.name || has_moved(grant)) continue;
       events.push_back(grant);
@@ -149,6 +150,10 @@ void FleetView::Add(Directory::Table table, const Directory::Entry& entry) {
     case Directory::Table::kServerLists:
       return;
     case Directory::Table::kHistory:
+      if (entry.name == kMovesEntry) {
+        moves = DecodeMoves(entry, now);
+        return;
+      }
       history[entry.name] = DecodeEvents(entry, now);
       if (entry.value.size() + kLongHistoryLineBytes > Directory::kMaxLogBytes) {
         full_history.insert(entry.name);
@@ -162,6 +167,16 @@ bool FleetView::IsGone(const std::string& daemon_id) const {
   return daemon_id != own_id && daemon != daemons.end() && daemon->second.is_gone();
 }
 
+uint32_t FleetView::RemainingHolds(const v1::DaemonInfo& daemon) const {
+  uint64_t holds = daemon.holds();
+  if (daemon.state() != v1::DAEMON_STATE_DEAD) return daemon.holds();
+  for (const Move& move : moves) {
+    if (!move.from.empty() && move.from != daemon.daemon_id()) continue;
+    if (move.age < DurationOf(daemon.since_heartbeat())) holds -= std::min(holds, move.locks);
+  }
+  return static_cast<uint32_t>(holds);
+}
+
 void FleetView::NoteGaps(const std::string& entry, engine::KeyHistory& to) const {
   if (!complete) return to.NoteGap(to.now, "the history in the store could not be read");
   if (full_history.contains(entry) && !history.at(entry).empty()) {
@@ -172,7 +187,7 @@ void FleetView::NoteGaps(const std::string& entry, engine::KeyHistory& to) const
     if (daemon.info.state() != v1::DAEMON_STATE_DEAD || id == own_id) continue;
     // Only a key's history shows the holds that a heartbeat names.
     const size_t shown = entry == kLatestHistory ? 0 : daemon.holds.size();
-    if (daemon.info.holds() <= shown) continue;
+    if (daemon.info.holds() <= shown || RemainingHolds(daemon.info) == 0) continue;
     to.NoteGap(now.boot - DurationOf(daemon.info.since_heartbeat()),
                absl::StrCat("daemon ", id, " on ", daemon.info.host(),
                             " died with locks that the history does not list"));

@@ -28,10 +28,13 @@ struct FleetView {
       waiters;                                                                  // then by daemon
   absl::flat_hash_map<std::string, std::vector<engine::HistoryEvent>> history;  // by entry name
   std::set<std::string> full_history;  // the entries that may have dropped events
-  bool complete = false;               // every read has succeeded
+  std::vector<Move> moves;
+  bool complete = false;  // every read has succeeded
 
   void Add(Directory::Table table, const Directory::Entry& entry);
   bool IsGone(const std::string& daemon_id) const;
+  // The holds of its last heartbeat. For a dead daemon, less those that have moved since.
+  uint32_t RemainingHolds(const v1::DaemonInfo& daemon) const;
   // Notes why losses may be missing from that history entry and from dead daemons' heartbeats.
   void NoteGaps(const std::string& entry, engine::KeyHistory& to) const;
 };

@@ -114,6 +114,26 @@ void Fill(const engine::WaiterInLine& waiter, stored::Waiters::Waiter& to) {
   if (waiter.client != nullptr) Fill(*waiter.client, *to.mutable_client());
 }
 
+std::string LineOf(const google::protobuf::MessageLite& record) {
+  return absl::Base64Escape(record.SerializeAsString()) + "\n";
+}
+
+// A line that was written twice counts once.
+template <typename Record>
+std::vector<Record> RecordsIn(const Directory::Entry& entry) {
+  std::vector<Record> records;
+  absl::flat_hash_set<absl::string_view> seen;
+  for (const absl::string_view line : absl::StrSplit(entry.value, '\n', absl::SkipEmpty())) {
+    std::string bytes;
+    Record record;
+    if (seen.insert(line).second && absl::Base64Unescape(line, &bytes) &&
+        record.ParseFromString(bytes)) {
+      records.push_back(std::move(record));
+    }
+  }
+  return records;
+}
+
 }  // namespace
 
 std::string HistoryNameOf(const KeyName& name) {
@@ -202,22 +222,33 @@ std::vector<engine::KeyWaiters> DecodeWaiters(const Directory::Entry& entry, Mom
   return keys;
 }
 
+std::string EncodeMove(const std::string& from, uint64_t locks, const std::string& to, Moment now) {
+  stored::Move record;
+  record.set_from_daemon_id(from);
+  record.set_to_daemon_id(to);
+  record.set_locks(locks);
+  record.set_unix_ms(now.unix_ms);
+  return LineOf(record);
+}
+
+std::vector<Move> DecodeMoves(const Directory::Entry& entry, Moment now) {
+  std::vector<Move> moves;
+  for (const stored::Move& record : RecordsIn<stored::Move>(entry)) {
+    moves.push_back({record.from_daemon_id(), record.locks(), Since(record.unix_ms(), now)});
+  }
+  return moves;
+}
+
 std::string EncodeEvent(const HistoryEvent& event, Moment now) {
   stored::Event record;
   Fill(event, now, record);
-  return absl::Base64Escape(record.SerializeAsString()) + "\n";
+  return LineOf(record);
 }
 
 std::vector<HistoryEvent> DecodeEvents(const Directory::Entry& entry, Moment now) {
   std::vector<HistoryEvent> events;
-  absl::flat_hash_set<absl::string_view> seen;
-  for (const absl::string_view line : absl::StrSplit(entry.value, '\n', absl::SkipEmpty())) {
-    std::string bytes;
-    stored::Event record;
-    if (!seen.insert(line).second || !absl::Base64Unescape(line, &bytes) ||
-        !record.ParseFromString(bytes) || Since(record.unix_ms(), now) > kKeepHistory) {
-      continue;
-    }
+  for (const stored::Event& record : RecordsIn<stored::Event>(entry)) {
+    if (Since(record.unix_ms(), now) > kKeepHistory) continue;
     if (auto event = EventOf(record, now)) events.push_back(*std::move(event));
   }
   std::ranges::stable_sort(events, {}, &HistoryEvent::at);

@@ -28,6 +28,9 @@ inline constexpr char kLatestHistory[] = "latest";
 // The name of the history entry that has this key's events, among others.
 std::string HistoryNameOf(const KeyName& name);
 
+// The name of the history entry that has the Moves.
+inline constexpr char kMovesEntry[] = "moves";
+
 // One moment on both clocks. Only the wall clock means something to another machine.
 struct Moment {
   BootTime boot;
@@ -41,6 +44,14 @@ struct DaemonRecord {
   bool is_gone() const { return info.state() >= v1::DAEMON_STATE_STOPPED; }
 };
 
+// Locks that resumed sessions brought to another daemon.
+struct Move {
+  // The daemon that they left. Empty: unknown, as after a restart with the embedded store.
+  std::string from;
+  uint64_t locks = 0;
+  absl::Duration age;
+};
+
 std::string EncodeClient(const engine::ClientInfo& client);
 engine::ClientPtr DecodeClient(const Directory::Entry& entry);
 
@@ -52,6 +63,10 @@ std::optional<DaemonRecord> DecodeDaemon(const Directory::Entry& entry, Moment n
 std::string EncodeWaiters(absl::Span<const engine::KeyWaiters> keys, Moment now);
 // Their times are as of `now`.
 std::vector<engine::KeyWaiters> DecodeWaiters(const Directory::Entry& entry, Moment now);
+
+// One line of kMovesEntry.
+std::string EncodeMove(const std::string& from, uint64_t locks, const std::string& to, Moment now);
+std::vector<Move> DecodeMoves(const Directory::Entry& entry, Moment now);
 
 // One line of a history entry.
 std::string EncodeEvent(const engine::HistoryEvent& event, Moment now);

@@ -86,7 +86,9 @@ void ReadView(const FleetContext& context, const ViewQuery& query, std::shared_p
   std::erase_if(clients, [&](const std::string& id) { return view->clients.contains(id); });
   const auto reads = std::make_shared<ParallelReads>(directory, std::move(view), std::move(done));
   reads->Get(Table::kClients, clients);
-  reads->Get(Table::kHistory, query.history);
+  std::set<std::string> history = query.history;
+  if (query.daemons == ViewQuery::Daemons::kAll) history.insert(kMovesEntry);
+  reads->Get(Table::kHistory, history);
   if (query.waiters) reads->List(Table::kWaiters);
   if (query.daemons == ViewQuery::Daemons::kAll) reads->List(Table::kDaemons);
   reads->Finish(absl::OkStatus());

@@ -17,11 +17,17 @@ from framework.daemon import Daemon
 from framework.doctor import Report, assert_names
 from framework.ports import free_ports
 from framework.raw_session import RawSession
+from framework.relay import Relay
 from framework.sentinel_group import SentinelGroup
 from framework.waiting import TIMEOUT, stays, until
 
 OPERATOR = {"identity": "anonymous", "allow": "admin"}
 EXPIRY = "holdfast_certificate_file_expiry_timestamp_seconds"
+
+
+def address_of(daemon):
+    host, port = daemon.address.split(":")
+    return host, int(port)
 
 
 @pytest.fixture
@@ -143,6 +149,19 @@ def test_the_next_daemon_reports_what_its_predecessor_lost(stop, reason, store):
     with Daemon(store, ADMIN, "--no-grace") as successor:
         wait_for_metric(successor, 1, "holdfast_exited_daemon_losses", reason=reason)
         assert Metrics(successor)("holdfast_exited_daemon_losses") == 1
+
+
+def test_a_dead_daemon_has_lost_only_the_locks_that_did_not_move(stack, redis_server):
+    first, second = (stack.enter_context(Daemon(redis_server.url, ADMIN, "--no-grace")) for _ in range(2))
+    relay = stack.enter_context(closing(Relay(("127.0.0.1", 0), address_of(first))))
+    job = stack.enter_context(start_holdfast(f"127.0.0.1:{relay.port}", "run", "moves", "--", "sh", "-c", "echo in; exec sleep 90"))
+    job.out.wait_for("in")
+    stack.enter_context(RawSession(first.address)).acquire("stays")
+    until(lambda: '"holds":2' in holdfast(second.address, "--json", "daemons").stdout, TIMEOUT, "its heartbeat has both locks")
+    first.kill()
+    relay.lead_to(address_of(second))
+    job.err.wait_for("reconnected")
+    wait_for_metric(second, 1, "holdfast_exited_daemon_losses", reason="crashed")
 
 
 def test_a_move_that_ends_nowhere_is_a_loss_and_a_completed_one_is_not(redis_server, folder):
