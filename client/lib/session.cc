@@ -103,9 +103,10 @@ absl::Status Session::LostAck(const std::string& hold_id) {
 }
 
 void Session::PostRelease(const std::string& hold_id, bool undo,
-                          std::function<void(const absl::Status&)> done) {
+                          std::function<void(const absl::Status&)> done,
+                          std::optional<uint32_t> exit_code) {
   driver_->Post([&](SessionMachine& machine, BootTime now) {
-    machine.PostRelease(hold_id, undo, std::move(done), now);
+    machine.PostRelease(hold_id, undo, std::move(done), now, exit_code);
   });
 }
 

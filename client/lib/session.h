@@ -148,8 +148,10 @@ class Session {
   // Release without waiting for the response. `undo`: the grant was never used, so its minimum
   // hold does not apply. `done` is called once, with the daemon's refusal or else OK, when the
   // release is answered or the session ends. It must be quick and must not call this session.
+  // `exit_code` is a job's, for the key's history.
   void PostRelease(const std::string& hold_id, bool undo,
-                   std::function<void(const absl::Status&)> done = nullptr);
+                   std::function<void(const absl::Status&)> done = nullptr,
+                   std::optional<uint32_t> exit_code = std::nullopt);
   // Renews the hold now, which proves that the store has it. Validity does not change.
   absl::StatusOr<v1::RenewResponse> Renew(const std::string& hold_id);
   // The worker lives: for holds that were acquired with `feed`.

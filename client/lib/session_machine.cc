@@ -188,9 +188,10 @@ void SessionMachine::Abandon(const Pending& pending, BootTime now) {
 }
 
 void SessionMachine::PostRelease(const std::string& hold_id, bool undo, CommandBook::Done done,
-                                 BootTime now) {
+                                 BootTime now, std::optional<uint32_t> exit_code) {
   const bool accepts = !over() && closing_ != Closing::kDelivering;
-  if (CommandBook::Entry* const entry = accepts ? BeginRelease(hold_id, undo, now) : nullptr) {
+  if (CommandBook::Entry* const entry =
+          accepts ? BeginRelease(hold_id, undo, now, exit_code) : nullptr) {
     entry->done = std::move(done);
   } else if (done) {
     done(absl::OkStatus());
@@ -206,11 +207,12 @@ void SessionMachine::PostLostAck(const std::string& hold_id, BootTime now) {
 }
 
 CommandBook::Entry* SessionMachine::BeginRelease(const std::string& hold_id, bool undo,
-                                                 BootTime now) {
+                                                 BootTime now, std::optional<uint32_t> exit_code) {
   const v1::KnownHold* const known = holds_->KnownAs(hold_id);
   if (known == nullptr) return nullptr;
   v1::SessionCommand release = ReleaseOf(*known);
   release.mutable_release()->set_undo(undo);
+  if (exit_code.has_value()) release.mutable_release()->mutable_result()->set_exit_code(*exit_code);
   release.mutable_release()->set_nested(holds_->OnRelease(hold_id));
   return commands_.Find(commands_.Begin(std::move(release), now, /*awaited=*/false));
 }

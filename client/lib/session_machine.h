@@ -83,7 +83,8 @@ class SessionMachine {
   // still delivered.
   void Abandon(const Pending& pending, BootTime now);
   // As in Session.
-  void PostRelease(const std::string& hold_id, bool undo, CommandBook::Done done, BootTime now);
+  void PostRelease(const std::string& hold_id, bool undo, CommandBook::Done done, BootTime now,
+                   std::optional<uint32_t> exit_code = std::nullopt);
   void PostLostAck(const std::string& hold_id, BootTime now);
   // Undoes grants with a minimum hold that nobody will receive, and then delivers `close`, resuming
   // for that if necessary. The session is over() after a bounded time.
@@ -179,7 +180,8 @@ class SessionMachine {
   void SendPing(BootTime now);
   void SendClose(BootTime now);
   // Null: the hold is not known.
-  CommandBook::Entry* BeginRelease(const std::string& hold_id, bool undo, BootTime now);
+  CommandBook::Entry* BeginRelease(const std::string& hold_id, bool undo, BootTime now,
+                                   std::optional<uint32_t> exit_code = std::nullopt);
 
   void OnEvent(v1::SessionEvent& event, BootTime now);
   void OnOpened(v1::SessionOpened& opened, BootTime now);

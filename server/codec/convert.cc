@@ -252,6 +252,8 @@ engine::Release ToRelease(v1::ReleaseRequest&& request, engine::CommandHead head
       .command_id = request.command_id(),
       .nested = request.nested(),
       .undo = request.undo(),
+      .exit_code =
+          request.has_result() ? std::optional(request.result().exit_code()) : std::nullopt,
   };
 }
 

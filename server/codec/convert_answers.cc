@@ -322,6 +322,11 @@ void ToMessage(const engine::HistoryEvent& event, BootTime now, v1::HistoryEvent
     to.set_client_name(std::string(event.actor));
   }
   if (!event.granted.is_infinite()) ToMessage(event.at - event.granted, *to.mutable_held_for());
+  if (event.kind == Kind::kReleased && event.exit_code.has_value()) {
+    to.mutable_result()->set_exit_code(*event.exit_code);
+  }
+  to.set_not_acquired_reason(static_cast<v1::NotAcquiredReason>(event.not_acquired));
+  to.set_error_reason(static_cast<v1::ErrorReason>(event.error));
 }
 
 void ToMessage(const engine::ClientInfo& client, v1::ClientInfo& to) {

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/codec/blockers.h"
+#include "server/diagnosis/judge_job.h"
 #include "server/diagnosis/judge_losses.h"
 #include "src/base/status.h"
 #include "src/engine/api/stored_note.h"
@@ -130,6 +131,7 @@ void JudgeKey(const KeyName& name, const absl::StatusOr<engine::InspectAnswer>& 
   if (report.holds > shown) check.Ok(StrCat("further holders: ", report.holds - shown));
   JudgeBlockers(*state, check);
   JudgeWaiters(*state, Check(findings, "key-waiters", name.ToString()));
+  JudgeJob(*state, Check(findings, "key-runs", name.ToString()));
   if (state->history == nullptr) return;
   const engine::KeyHistory& history = *state->history;
   const Check losses(findings, "key-losses", name.ToString());

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/fleet/answer_queue.h"
+#include "server/fleet/job_slots.h"
 
 #include <algorithm>
 #include <utility>
@@ -31,6 +32,8 @@ void AskForKey(const engine::InspectAnswer& key, ViewQuery& query) {
                   key.report.pinned || key.grace_remaining > absl::ZeroDuration();
   if (key.history == nullptr) return;
   query.history.insert(HistoryNameOf(key.report.name));
+  for (std::string& entry : JobEventEntriesOf(key.report.name))
+    query.history.insert(std::move(entry));
   query.daemons = ViewQuery::Daemons::kAll;
 }
 

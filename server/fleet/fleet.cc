@@ -28,6 +28,7 @@ Fleet::Fleet(FleetContext context, v1::DaemonInfo self)
       waiters_(&context_),
       history_(&context_),
       moves_(&context_),
+      jobs_(&context_),
       busy_answers_(&context_, kBusyLookupTimeout, &ready_),
       reports_(&context_, kReportLookupTimeout, &ready_) {}
 
@@ -48,6 +49,7 @@ bool Fleet::Exchange(std::vector<engine::Event>& events, const engine::EngineSta
   heartbeat_.Poll(status);
   waiters_.Poll(status);
   history_.Poll();
+  jobs_.Poll();
   size_t kept = 0;
   for (engine::Event& event : events) {
     if (Hold(event)) continue;
@@ -104,7 +106,9 @@ void Fleet::Report(bool with_activity, OnFleetReport done) {
 }
 
 void Fleet::SignOff(const std::function<void()>& done) {
-  heartbeat_.SignOff([this, done](const absl::Status&) { history_.SignOff(done); });
+  heartbeat_.SignOff([this, done](const absl::Status&) {
+    history_.SignOff([this, done] { jobs_.SignOff(done); });
+  });
 }
 
 }  // namespace holdfast::server

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Lets any daemon answer for all daemons on its store. It publishes this daemon's clients, waiters
-// and losses in the store's directory, and completes the engine's answers with those of the others.
-// Used on the loop's thread only.
+// Lets any daemon answer for all daemons on its store. It publishes this daemon's clients, waiters,
+// losses and jobs in the store's directory, and completes the engine's answers with those of the
+// others. Used on the loop's thread only.
 #pragma once
 
 #include <functional>
@@ -14,6 +14,7 @@
 #include "server/fleet/fleet_report.h"
 #include "server/fleet/heartbeat.h"
 #include "server/fleet/history_writer.h"
+#include "server/fleet/job_writer.h"
 #include "server/fleet/move_log.h"
 #include "server/fleet/waiter_publisher.h"
 
@@ -61,6 +62,7 @@ class Fleet {
   WaiterPublisher waiters_;
   HistoryWriter history_;
   MoveLog moves_;
+  JobWriter jobs_;
   std::vector<engine::Event> ready_;
   // Apart, so that a busy answer does not wait for a large report.
   AnswerQueue busy_answers_;

@@ -7,6 +7,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/codec/convert.h"
+#include "server/fleet/job_history.h"
+#include "server/fleet/job_slots.h"
 #include "src/engine/api/hold_id.h"
 
 namespace holdfast::server {
@@ -93,14 +95,21 @@ void AddHoldsOfDeadDaemons(const InspectAnswer& answer, const FleetView& view,
       if (answer.report.holders[i].hold_id != grant.hold_id || client == nullptr) continue;
       if (client->daemon_id != grant.client->daemon_id) return true;
     }
-    return std::ranges::count(events, grant.hold_id, &HistoryEvent::hold_id) > 0;
+    return std::ranges::any_of(events, [&](const HistoryEvent& event) {
+      // The store has the start of a job from the dead daemon itself.
+      const bool is_own_start = event.kind == HistoryEvent::Kind::kGranted &&
+                                event.client != nullptr &&
+                                event.client->daemon_id == grant.client->daemon_id;
+      return event.hold_id == grant.hold_id && !is_own_start;
+    });
   };
   for (const auto& [id, daemon] : view.daemons) {
     if (daemon.info.state() != v1::DAEMON_STATE_DEAD || id == view.own_id) continue;
     if (view.RemainingHolds(daemon.info) == 0) continue;
     for (const HistoryEvent& grant : daemon.holds) {
       if (grant.name != answer.report.name || has_moved(grant)) continue;
-      events.push_back(grant);
+      if (std::ranges::count(events, grant.hold_id, &HistoryEvent::hold_id) == 0)
+        events.push_back(grant);
       HistoryEvent& end = events.emplace_back(grant);
       end.kind = HistoryEvent::Kind::kAbandoned;
       end.client = WithDaemonGone(*grant.client);
@@ -124,6 +133,7 @@ engine::KeyHistory MergeHistory(const InspectAnswer& answer, const FleetView& vi
                            return event.name == name && event.client->daemon_id != view.own_id;
                          });
   }
+  AddJobEvents(name, view, history.events);
   AddHoldsOfDeadDaemons(answer, view, history.events);
   std::ranges::stable_sort(history.events, {}, &HistoryEvent::at);
   history.now = std::max(history.now, view.now.boot);
@@ -154,7 +164,8 @@ void FleetView::Add(Directory::Table table, const Directory::Entry& entry) {
         moves = DecodeMoves(entry, now);
         return;
       }
-      history[entry.name] = DecodeEvents(entry, now);
+      history[entry.name] =
+          DecodeEvents(entry, now, IsJobEntry(entry.name) ? kKeepJobs : kKeepHistory);
       if (entry.value.size() + kLongHistoryLineBytes > Directory::kMaxLogBytes) {
         full_history.insert(entry.name);
       }

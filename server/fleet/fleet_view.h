@@ -16,8 +16,8 @@ namespace holdfast::server {
 
 // A BootTime cannot lie before this machine's boot, but a stored event can. Times in a view are
 // therefore that much later than the real ones.
-inline constexpr absl::Duration kViewTimeShift = absl::Hours(14 * 24);
-static_assert(kViewTimeShift > kKeepHistory);
+inline constexpr absl::Duration kViewTimeShift = absl::Hours(70 * 24);
+static_assert(kViewTimeShift > kKeepHistory && kViewTimeShift > kKeepJobs);
 
 struct FleetView {
   std::string own_id;

@@ -80,6 +80,10 @@ void Fill(const HistoryEvent& event, Moment now, stored::Event& to) {
   to.set_note(ShortNote(event.note));
   to.set_actor(std::string(event.actor));
   if (event.client != nullptr) Fill(*event.client, *to.mutable_client());
+  to.set_has_result(event.exit_code.has_value());
+  to.set_exit_code(event.exit_code.value_or(0));
+  to.set_not_acquired_reason(event.not_acquired);
+  to.set_error_reason(static_cast<uint32_t>(event.error));
 }
 
 std::optional<HistoryEvent> EventOf(const stored::Event& event, Moment now) {
@@ -89,19 +93,23 @@ std::optional<HistoryEvent> EventOf(const stored::Event& event, Moment now) {
   }
   const auto kind = static_cast<HistoryEvent::Kind>(event.kind());
   const BootTime at = now.boot - Since(event.unix_ms(), now);
-  return HistoryEvent{.kind = kind,
-                      .reason = static_cast<LossReason>(event.loss_reason()),
-                      .at = at,
-                      .granted = kind == HistoryEvent::Kind::kLost
-                                     ? at - absl::Milliseconds(event.held_for_ms())
-                                     : BootTime::Infinite(),
-                      .token = event.token(),
-                      .name = {event.namespace_(), event.key()},
-                      .hold_id = event.hold_id(),
-                      .note = event.note(),
-                      .actor = event.actor(),
-                      .client = ClientOf(event.client()),
-                      .fingerprint = event.owner_fingerprint()};
+  return HistoryEvent{
+      .kind = kind,
+      .reason = static_cast<LossReason>(event.loss_reason()),
+      .at = at,
+      .granted = kind == HistoryEvent::Kind::kLost || event.held_for_ms() > 0
+                     ? at - absl::Milliseconds(event.held_for_ms())
+                     : BootTime::Infinite(),
+      .token = event.token(),
+      .name = {event.namespace_(), event.key()},
+      .hold_id = event.hold_id(),
+      .note = event.note(),
+      .actor = event.actor(),
+      .client = ClientOf(event.client()),
+      .fingerprint = event.owner_fingerprint(),
+      .exit_code = event.has_result() ? std::optional(event.exit_code()) : std::nullopt,
+      .not_acquired = static_cast<uint8_t>(event.not_acquired_reason()),
+      .error = static_cast<Reason>(event.error_reason())};
 }
 
 void Fill(const engine::WaiterInLine& waiter, stored::Waiters::Waiter& to) {
@@ -239,16 +247,39 @@ std::vector<Move> DecodeMoves(const Directory::Entry& entry, Moment now) {
   return moves;
 }
 
+std::string EncodeJobClaim(const JobClaim& claim) {
+  stored::JobClaim record;
+  record.set_namespace_(std::string(claim.name.ns));
+  record.set_key(std::string(claim.name.key));
+  record.set_claimed_unix_ms(claim.claimed_unix_ms);
+  record.set_used_unix_ms(claim.used_unix_ms);
+  record.set_established(claim.established);
+  return LineOf(record);
+}
+
+std::optional<JobClaim> DecodeJobClaim(const Directory::Entry& entry, Moment now) {
+  // A Redlock returns a line for each version that its servers have.
+  const std::vector<stored::JobClaim> records = RecordsIn<stored::JobClaim>(entry);
+  const auto latest = std::ranges::max_element(records, {}, &stored::JobClaim::used_unix_ms);
+  if (latest == records.end() || Since(latest->used_unix_ms(), now) > kKeepJobs)
+    return std::nullopt;
+  return JobClaim{{latest->namespace_(), latest->key()},
+                  latest->claimed_unix_ms(),
+                  latest->used_unix_ms(),
+                  latest->established()};
+}
+
 std::string EncodeEvent(const HistoryEvent& event, Moment now) {
   stored::Event record;
   Fill(event, now, record);
   return LineOf(record);
 }
 
-std::vector<HistoryEvent> DecodeEvents(const Directory::Entry& entry, Moment now) {
+std::vector<HistoryEvent> DecodeEvents(const Directory::Entry& entry, Moment now,
+                                       absl::Duration keep) {
   std::vector<HistoryEvent> events;
   for (const stored::Event& record : RecordsIn<stored::Event>(entry)) {
-    if (Since(record.unix_ms(), now) > kKeepHistory) continue;
+    if (Since(record.unix_ms(), now) > keep) continue;
     if (auto event = EventOf(record, now)) events.push_back(*std::move(event));
   }
   std::ranges::stable_sort(events, {}, &HistoryEvent::at);

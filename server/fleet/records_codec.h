@@ -22,6 +22,7 @@ inline constexpr absl::Duration kKeepDaemon = absl::Hours(1);
 inline constexpr absl::Duration kKeepClient = absl::Minutes(30);
 inline constexpr absl::Duration kKeepWaiters = absl::Seconds(12);
 inline constexpr absl::Duration kKeepHistory = absl::Hours(7 * 24);
+inline constexpr absl::Duration kKeepJobs = absl::Hours(35 * 24);  // enough for a monthly job
 
 // The name of the history entry that has the newest events of all keys.
 inline constexpr char kLatestHistory[] = "latest";
@@ -52,6 +53,14 @@ struct Move {
   absl::Duration age;
 };
 
+// Says which key uses a job slot (job_slots.h).
+struct JobClaim {
+  KeyName name;
+  int64_t claimed_unix_ms = 0;
+  int64_t used_unix_ms = 0;
+  bool established = false;  // no other key may take the slot while it is in use
+};
+
 std::string EncodeClient(const engine::ClientInfo& client);
 engine::ClientPtr DecodeClient(const Directory::Entry& entry);
 
@@ -68,9 +77,14 @@ std::vector<engine::KeyWaiters> DecodeWaiters(const Directory::Entry& entry, Mom
 std::string EncodeMove(const std::string& from, uint64_t locks, const std::string& to, Moment now);
 std::vector<Move> DecodeMoves(const Directory::Entry& entry, Moment now);
 
+std::string EncodeJobClaim(const JobClaim& claim);
+// Nullopt if it was last used more than kKeepJobs ago.
+std::optional<JobClaim> DecodeJobClaim(const Directory::Entry& entry, Moment now);
+
 // One line of a history entry.
 std::string EncodeEvent(const engine::HistoryEvent& event, Moment now);
 // Oldest first. A line that was written twice counts once.
-std::vector<engine::HistoryEvent> DecodeEvents(const Directory::Entry& entry, Moment now);
+std::vector<engine::HistoryEvent> DecodeEvents(const Directory::Entry& entry, Moment now,
+                                               absl::Duration keep);
 
 }  // namespace holdfast::server

@@ -44,8 +44,18 @@ consoleTest('locks and waiters appear and disappear live', async (page, daemon) 
   waiter.stdin.end();
   await sees(page, '#locks', 'No locks are held');
   await sees(page, '#details .badge', 'free');
-  assert.deepEqual(await page.locator('#details .timeline span').allTextContents(), ['Released', 'Granted', 'Released', 'Granted']);
+  assert.deepEqual(await page.locator('#details .timeline span').allTextContents(), ['Released: exit code 0', 'Granted', 'Released: exit code 0', 'Granted']);
   await page.locator('#charts path.line').first().waitFor({state: 'attached'});
+});
+
+consoleTest('a key in its minimum hold shows its run and who was refused', async (page, daemon) => {
+  const run = ['run', 'nightly', '--wait=0', '--at-least=10m'];
+  await assert.rejects(daemon.cli(...run, '--note=first host', '--', 'sh', '-c', 'exit 3'));
+  await assert.rejects(daemon.cli(...run, '--note=second host', '--', 'true'));
+  await row(page, 'nightly').click();
+  await sees(page, '#details .timeline li', 'second host');
+  assert.deepEqual(await page.locator('#details .timeline span').allTextContents(),
+    ['Refused: the key was busy', 'Released: exit code 3', 'Granted']);
 });
 
 consoleTest('search finds keys, notes and traces, in each namespace', async (page, daemon) => {

@@ -35,7 +35,7 @@ void AddHistory(const v1::InspectResponse& answer, bool all, json& object, std::
   if (all) {
     object["history"] = json::array();
     absl::StrAppend(&text, answer.history().empty() ? "no recent events" : "recent events",
-                    " at this daemon, or recorded losses at others\n");
+                    " at this daemon, or recorded jobs and losses at others\n");
   }
   const v1::HistoryEvent* last_loss = nullptr;
   for (const v1::HistoryEvent& event : answer.history()) {

@@ -123,7 +123,8 @@ int LockAndRun(const GlobalOptions& global, const RunOptions& options, Signals& 
     attempt.session->Close();
     return kExitLost;
   }
-  const LockRelease release(*attempt.session, grants);
+  const LockRelease release(*attempt.session, grants, /*undo=*/false,
+                            static_cast<uint32_t>(outcome.exit_code));
   const bool waited = AwaitRelease(release, signals, report);
   if (waited) attempt.session->Close();
   const bool lasted = !outcome.lost && ReportRelease(release, grants, options, report);

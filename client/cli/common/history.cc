@@ -30,13 +30,26 @@ std::string EventTime(const v1::HistoryEvent& event, absl::Time now) {
                           absl::UTCTimeZone());
 }
 
+// "busy", "wait_expired", "grace_period".
+std::string RefusalName(const v1::HistoryEvent& event) {
+  if (event.not_acquired_reason() != v1::NOT_ACQUIRED_REASON_UNSPECIFIED) {
+    return absl::AsciiStrToLower(absl::StripPrefix(
+        v1::NotAcquiredReason_Name(event.not_acquired_reason()), "NOT_ACQUIRED_REASON_"));
+  }
+  return absl::AsciiStrToLower(
+      absl::StripPrefix(v1::ErrorReason_Name(event.error_reason()), "ERROR_REASON_"));
+}
+
 std::string EventHeadline(const v1::HistoryEvent& event) {
   const std::string& owner = event.owner_fingerprint();
   switch (event.kind()) {
     case v1::HISTORY_EVENT_KIND_GRANTED:
       return absl::StrCat("granted to ", owner);
     case v1::HISTORY_EVENT_KIND_RELEASED:
-      return absl::StrCat("released by ", owner);
+      if (!event.has_result()) return absl::StrCat("released by ", owner);
+      return absl::StrCat("released with exit code ", event.result().exit_code(), " by ", owner);
+    case v1::HISTORY_EVENT_KIND_REFUSED:
+      return absl::StrCat("refused (", RefusalName(event), ")", owner.empty() ? "" : " to ", owner);
     case v1::HISTORY_EVENT_KIND_LOST:
       return absl::StrCat("lost (", EventLossName(event), ") by ", owner);
     case v1::HISTORY_EVENT_KIND_ABANDONED:
@@ -73,6 +86,8 @@ nlohmann::json ToJson(const v1::HistoryEvent& event, absl::Time now) {
   set_if_any("principal", event.principal());
   if (event.has_client()) object["client"] = ToJson(event.client());
   if (event.kind() == v1::HISTORY_EVENT_KIND_LOST) object["loss_reason"] = EventLossName(event);
+  if (event.kind() == v1::HISTORY_EVENT_KIND_REFUSED) object["reason"] = RefusalName(event);
+  if (event.has_result()) object["exit_code"] = event.result().exit_code();
   if (event.fencing_token() != 0) object["fencing_token"] = event.fencing_token();
   if (event.has_held_for()) {
     object["held_for_ms"] = absl::ToInt64Milliseconds(client::FromMessage(event.held_for()));

@@ -135,7 +135,7 @@ void DefineBench(CLI::App* app, BenchOptions* to) {
 void DefineInspect(CLI::App* app, InspectOptions* to) {
   Definer(app).Key(&to->key);
   app->add_flag("--history", to->history,
-                "also list the key's recent events, and its losses at all daemons");
+                "also list the key's recent events, and its jobs and losses at all daemons");
 }
 
 void DefineCloseSession(CLI::App* app, CloseSessionOptions* to) {

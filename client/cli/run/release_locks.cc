@@ -24,7 +24,8 @@ struct LockRelease::Replies {
   size_t count = 0;
 };
 
-LockRelease::LockRelease(client::Session& session, const std::vector<v1::Grant>& grants, bool undo)
+LockRelease::LockRelease(client::Session& session, const std::vector<v1::Grant>& grants, bool undo,
+                         std::optional<uint32_t> exit_code)
     : session_(session), grants_(grants), replies_(std::make_shared<Replies>()) {
   replies_->refusals.resize(grants.size());
   for (size_t i = 0; i < grants.size(); ++i) {
@@ -39,7 +40,7 @@ LockRelease::LockRelease(client::Session& session, const std::vector<v1::Grant>&
       if (loss->told) session.PostLostAck(hold_id);
       note(Fail(Reason::kLeaseExpired, "", loss->message));
     } else {
-      session.PostRelease(hold_id, undo, note);
+      session.PostRelease(hold_id, undo, note, exit_code);
     }
   }
 }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <stop_token>
 #include <vector>
 
@@ -14,7 +15,9 @@ class LockRelease {
  public:
   // Releases the locks that are held and acknowledges those that are lost, without waiting. The
   // session and the grants must outlive this object. `undo`: they were never used.
-  LockRelease(client::Session& session, const std::vector<v1::Grant>& grants, bool undo = false);
+  // `exit_code` is the job's, for the history.
+  LockRelease(client::Session& session, const std::vector<v1::Grant>& grants, bool undo = false,
+              std::optional<uint32_t> exit_code = std::nullopt);
 
   // Waits until a daemon has confirmed each release, or its lock would have expired.
   void Await(const std::stop_token& stop = {}) const;

@@ -114,7 +114,7 @@ function showKey({state, history = []}) {
     !state.free && !holders.length && element('div', {class: 'holder'}, forceButton('')),
     waiters.length > 0 && heading(`Wait queue (${count(state.queueLength)})`, 'whole store'),
     waiters.length > 0 && element('ol', {}, ...waiters.map(renderWaiter)),
-    heading('Timeline', 'this daemon, and all losses'),
+    heading('Timeline', 'this daemon, and all jobs and losses'),
     history.length ? renderTimeline(history.map((event) => ({event}))) : remark('The key has no recent events.'),
   ]);
 }

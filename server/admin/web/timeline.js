@@ -9,6 +9,7 @@ const KINDS = {
   granted: ['Granted', 'accent'],
   released: ['Released', 'muted'],
   lost: ['Lost', 'error'],
+  refused: ['Refused', 'muted'],
   abandoned: ['No longer renewed by its daemon', 'muted'],
   not_found: ['Already expired or removed at renewal or release', 'warning'],
   force_release: ['Force-release', 'warning'],
@@ -30,6 +31,27 @@ const LOSS_REASONS = {
   drained: 'the daemon shut down',
 };
 
+/** @type {Record<string, string | undefined>} */
+const REFUSALS = {
+  busy: 'the key was busy',
+  wait_expired: 'the wait timed out',
+  deadlock: 'it would have deadlocked',
+  grace_period: 'the store was in a grace period',
+  store_unreachable: 'the store was unreachable',
+  draining: 'the daemon was shutting down',
+};
+
+/**
+ * @param {import('./types').HistoryEvent} event
+ * @returns {string} why or how it happened; empty if the kind says it all
+ */
+function outcomeOf(event) {
+  if (event.result) return `exit code ${event.result.exitCode ?? 0}`;
+  const loss = enumWord(event.lossReason, 'LOSS_REASON_');
+  const refusal = enumWord(event.notAcquiredReason, 'NOT_ACQUIRED_REASON_') || enumWord(event.errorReason, 'ERROR_REASON_');
+  return LOSS_REASONS[loss] ?? REFUSALS[refusal] ?? (loss || refusal.replaceAll('_', ' '));
+}
+
 /**
  * @param {import('./types').Incident} incident
  * @returns {Element}
@@ -37,7 +59,8 @@ const LOSS_REASONS = {
 function renderEvent({event, namespace, key}) {
   const kind = enumWord(event.kind, 'HISTORY_EVENT_KIND_');
   const [title, tone] = KINDS[kind] ?? [kind, 'muted'];
-  const reason = enumWord(event.lossReason, 'LOSS_REASON_');
+  const outcome = outcomeOf(event);
+  const runTone = event.result && (event.result.exitCode ? 'error' : 'ok');
   const details = [
     event.principal && `by ${event.principal}`,
     clientText(event.client) || event.clientName || event.ownerFingerprint,
@@ -45,9 +68,9 @@ function renderEvent({event, namespace, key}) {
     event.note,
     event.heldFor && `held for ${duration(seconds(event.heldFor))}`,
   ];
-  return element('li', {class: tone},
+  return element('li', {class: runTone ?? tone},
     element('div', {class: 'spread'},
-      element('span', {}, reason ? `${title}: ${LOSS_REASONS[reason] ?? reason}` : title),
+      element('span', {}, outcome ? `${title}: ${outcome}` : title),
       element('time', {}, timeAgo(seconds(event.age) ?? 0))),
     key && element('a', {class: 'mono', href: linkTo({view: 'locks', namespace, key})}, `${namespace}:${key}`),
     element('p', {}, details.filter(Boolean).join(' · ')),

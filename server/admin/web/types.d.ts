@@ -100,6 +100,9 @@ export interface HistoryEvent {
   kind: string;
   age?: Duration;
   lossReason?: string;
+  notAcquiredReason?: string;
+  errorReason?: string;
+  result?: {exitCode?: number};
   ownerFingerprint?: string;
   note?: string;
   traceparent?: string;

@@ -188,6 +188,7 @@ struct Release {
   SharedText command_id;
   bool nested = false;  // the caller keeps using the hold
   bool undo = false;    // the caller never used the grant, so its minimum hold does not apply
+  std::optional<uint32_t> exit_code = std::nullopt;  // of a job
 };
 
 // Reverts grants whose response did not reach the caller. It does nothing if a retry of the command

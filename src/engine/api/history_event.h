@@ -4,10 +4,12 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 
 #include "src/base/clock.h"
 #include "src/base/key_news.h"
 #include "src/base/names.h"
+#include "src/base/status.h"
 #include "src/engine/api/client_info.h"
 
 namespace holdfast::engine {
@@ -40,8 +42,12 @@ struct HistoryEvent {
       {};  // as stored (stored_note.h), or the operator's reason, or the store's error
   SharedText session = {};      // kLost, kAbandoned
   SharedText actor = {};        // the client's name; kForceRelease: the principal
-  ClientPtr client = nullptr;   // kLost, and events of other daemons
+  ClientPtr client = nullptr;   // kLost, and events of jobs and of other daemons
   SharedText fingerprint = {};  // in place of `owner`, in events of other daemons
+  std::optional<uint32_t> exit_code = std::nullopt;  // kReleased
+  // kRefused has a NotAcquiredReason, or else 0 and the reason of its error.
+  uint8_t not_acquired = 0;
+  Reason error = Reason::kUnspecified;
 };
 
 }  // namespace holdfast::engine

@@ -13,6 +13,7 @@
 #include <cstdint>
 #include <string>
 
+#include "absl/strings/match.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "src/base/shared_text.h"
@@ -20,6 +21,11 @@
 #include "src/engine/api/commands.h"
 
 namespace holdfast::engine {
+
+// The id of a job's hold, with or without a session, begins with this. Random ids have no capitals.
+// So every daemon knows which ends to record in the history of jobs.
+inline constexpr absl::string_view kJobMark = "J";
+inline bool IsJobHold(absl::string_view hold_id) { return absl::StartsWith(hold_id, kJobMark); }
 
 // The TAG. It is stored, so its format must never change.
 std::string CommandTag(absl::string_view op_id, const Acquire& command);

@@ -26,6 +26,9 @@ void MakeAttempt(KeyRequest& request, const Environment& env, Waiter& waiter, At
   request.ref.name = waiter.command.name;
   request.ref.owner = waiter.command.owner;
   request.ref.hold_id = waiter.replayed_hold.empty() ? env.ids->NewShortId() : waiter.replayed_hold;
+  if (waiter.is_job && waiter.replayed_hold.empty()) {
+    request.ref.hold_id = absl::StrCat(kJobMark, request.ref.hold_id);
+  }
   if (waiter.session == 0 && waiter.replayed_hold.empty()) {
     // Another daemon recognizes a retry only if it has both an owner and a command id.
     if (!waiter.owner_is_new && Environment::IsOpOfCommand(waiter.op_id)) {

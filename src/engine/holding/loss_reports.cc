@@ -5,6 +5,7 @@
 
 #include "src/base/limits.h"
 #include "src/engine/records/hold_telemetry.h"
+#include "src/engine/records/job_telemetry.h"
 
 namespace holdfast::engine {
 namespace {
@@ -144,6 +145,7 @@ void LossReports::NoteAbandoned(Pending& pending) {
   HistoryEvent& event = ctx_.telemetry.history.routine.Next();
   event = pending.event;
   event.kind = HistoryEvent::Kind::kAbandoned;
+  RecordJobEnd(event, /*hold=*/nullptr, ctx_);
 }
 
 void LossReports::OnAdded(const Hold& hold) {

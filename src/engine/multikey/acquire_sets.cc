@@ -10,6 +10,7 @@
 #include "src/engine/api/stored_note.h"
 #include "src/engine/api/validate.h"
 #include "src/engine/records/hold_telemetry.h"
+#include "src/engine/records/job_telemetry.h"
 
 namespace holdfast::engine {
 namespace {
@@ -43,8 +44,14 @@ std::unique_ptr<Waiter> WaiterFor(const AcquireSet& set, size_t member, BootTime
 }
 
 // A set counts as one acquire in the telemetry.
-void RecordGranted(const AcquireSet& set, const AllGranted& all, const Environment& env) {
+void RecordGranted(const AcquireSet& set, const AllGranted& all, const Context& env) {
   if (set.replay_only) return;
+  for (const Grant& grant : all.grants) {
+    if (!IsJobHold(grant.hold_id) || grant.hold_count > 1) continue;
+    RecordJobStart(
+        {.token = grant.token, .name = grant.name, .owner = grant.owner, .hold_id = grant.hold_id},
+        set.command, env.sessions.Find(set.session), env);
+  }
   env.telemetry.CountGrant(set.command.ns, set.received, env.now);
   if (set.session != 0) return;
   for (const Grant& grant : all.grants) {
@@ -53,8 +60,18 @@ void RecordGranted(const AcquireSet& set, const AllGranted& all, const Environme
   }
 }
 
-void RecordRefused(const AcquireSet& set, const Response& response, const Environment& env) {
-  if (!set.replay_only) env.telemetry.CountRefusal(set.command.ns, response, set.received, env.now);
+void RecordJobRefusals(const AcquireAll& command, const Session* session, const Response& response,
+                       const Environment& env) {
+  if (!IsJob(command, session)) return;
+  for (const KeyAndMode& key : command.keys) {
+    RecordJobRefusal(command, {command.ns, key.key}, session, response, env);
+  }
+}
+
+void RecordRefused(const AcquireSet& set, const Response& response, const Context& env) {
+  if (set.replay_only) return;
+  env.telemetry.CountRefusal(set.command.ns, response, set.received, env.now);
+  RecordJobRefusals(set.command, env.sessions.Find(set.session), response, env);
 }
 
 }  // namespace
@@ -75,7 +92,10 @@ void AcquireSets::Handle(AcquireAll command) {
   const absl::Status reentry = acquires_.NoteReentries(session, command);
   if (!command.command_id.empty() && WasRunBefore(&command, on_stream, &set)) return;
   if (!reentry.ok()) return ctx_.outbox.RefuseAcquire(command.ns, caller.to, reentry);
-  if (!set.replay_only && !acquires_.Admit(command.head, command.ns, command.keys.size())) return;
+  if (!set.replay_only) {
+    const absl::Status admitted = acquires_.Admit(command.head, command.ns, command.keys.size());
+    if (!admitted.ok()) return RecordJobRefusals(command, session, admitted, ctx_);
+  }
   AppendTraceparent(command.traceparent, command.note);
   set.id = ctx_.NewRecordId();
   if (!set.log_key.empty()) ctx_.command_log.Begin(set.log_key, digest, InProgress{.set = set.id});

@@ -6,6 +6,7 @@
 // There may be a million holds, so what few of them need is in HoldDetails.
 #pragma once
 
+#include <optional>
 #include <vector>
 
 #include "absl/container/inlined_vector.h"
@@ -40,6 +41,13 @@ struct Feeding {
   uint32_t from = 0;  // the hold's count at the promise, which ends if the count falls below it
 };
 
+// What the end of a job's hold adds to the history. Written by job_telemetry.cc.
+struct JobNotes {
+  std::optional<uint32_t> exit_code;
+  bool nested = false;  // it joined its owner's lock, so it is no run of its own
+  bool unused = false;  // its client undid the grant
+};
+
 struct HoldDetails {
   // Of the acquire that created the hold. Hold::mode and `min_hold_end` take precedence.
   HoldTerms terms;
@@ -49,6 +57,7 @@ struct HoldDetails {
   Feeding feeding;
   std::vector<SharedText> commands;  // keys of the command log that are pinned while the hold lives
   absl::InlinedVector<SharedText, 1> recent_ops;  // see holding/reclaim.h
+  JobNotes job;
 };
 
 struct Hold {
@@ -82,7 +91,7 @@ struct Hold {
   bool outermost_released : 1 = false;  // the latest release was not `nested`
   // ---- Written by hold_telemetry.cc, loss_reports.cc
   bool end_recorded : 1 = false;  // its end is in the history, or is pending in LossReports
-  // ---- Written by holds.cc, reclaim.cc
+  // ---- Written by holds.cc, reclaim.cc, job_telemetry.cc
   Lazy<HoldDetails> details;
   // ---- Written by watchdog.cc
   Renewal renewal;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/engine/records/hold_telemetry.h"
+#include "src/engine/records/job_telemetry.h"
 
 #include <algorithm>
 
@@ -27,6 +28,7 @@ void FillEvent(const Hold& hold, HistoryEvent::Kind kind, BootTime at, HistoryEv
   Overwrite(event.actor, hold.session->client_name);
   Overwrite(event.session, {});
   event.client = nullptr;
+  event.exit_code = hold.details->job.exit_code;
 }
 
 bool IsFirstEnd(Hold& hold) {
@@ -49,6 +51,7 @@ HistoryEvent LossEventOf(const Hold& hold, LossReason reason, BootTime at) {
 void RecordLost(const HistoryEvent& loss, const Environment& env) {
   ++env.telemetry.Of(loss.name.ns).stats.losses.of(loss.reason);
   env.telemetry.history.incidents.Next() = loss;
+  RecordJobEnd(loss, /*hold=*/nullptr, env);
 }
 
 void RecordLost(Hold& hold, LossReason reason, const Environment& env) {
@@ -67,6 +70,7 @@ void RecordAbandoned(Hold& hold, const Environment& env) {
   HistoryEvent& event = env.telemetry.history.routine.Next();
   FillEvent(hold, HistoryEvent::Kind::kAbandoned, env.now, event);
   event.session = hold.session->session_id;
+  RecordJobEnd(event, &hold, env);
 }
 
 void RecordDropped(Hold& hold, const Environment& env) {
@@ -74,7 +78,9 @@ void RecordDropped(Hold& hold, const Environment& env) {
   ns.holds.Remove(hold.granted);
   if (!hold.partial) ns.stats.hold.Record(env.now.nanos() - hold.granted.nanos());
   if (!IsFirstEnd(hold)) return;
-  FillEvent(hold, HistoryEvent::Kind::kReleased, env.now, env.telemetry.history.routine.Next());
+  HistoryEvent& event = env.telemetry.history.routine.Next();
+  FillEvent(hold, HistoryEvent::Kind::kReleased, env.now, event);
+  RecordJobEnd(event, &hold, env);
 }
 
 HistoryEvent GrantEventOf(const Hold& hold) {
@@ -86,14 +92,17 @@ HistoryEvent GrantEventOf(const Hold& hold) {
 
 void RecordSessionless(HistoryEvent::Kind kind, const KeyName& name, const SharedText& owner,
                        const SharedText& hold_id, const Environment& env, int64_t token,
-                       const SharedText& note) {
-  env.telemetry.history.routine.Next() = {.kind = kind,
-                                          .at = env.now,
-                                          .token = token,
-                                          .name = name,
-                                          .owner = owner,
-                                          .hold_id = hold_id,
-                                          .note = note};
+                       const SharedText& note, std::optional<uint32_t> exit_code) {
+  HistoryEvent& event = env.telemetry.history.routine.Next();
+  event = {.kind = kind,
+           .at = env.now,
+           .token = token,
+           .name = name,
+           .owner = owner,
+           .hold_id = hold_id,
+           .note = note,
+           .exit_code = exit_code};
+  if (kind != HistoryEvent::Kind::kGranted) RecordJobEnd(event, /*hold=*/nullptr, env);
 }
 
 }  // namespace holdfast::engine

@@ -44,6 +44,7 @@ HistoryEvent GrantEventOf(const Hold& hold);
 // recorded when the store responds.
 void RecordSessionless(HistoryEvent::Kind kind, const KeyName& name, const SharedText& owner,
                        const SharedText& hold_id, const Environment& env, int64_t token = 0,
-                       const SharedText& note = {});
+                       const SharedText& note = {},
+                       std::optional<uint32_t> exit_code = std::nullopt);
 
 }  // namespace holdfast::engine

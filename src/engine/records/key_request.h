@@ -8,6 +8,7 @@
 #pragma once
 
 #include <list>
+#include <optional>
 #include <variant>
 
 #include "src/base/clock.h"
@@ -39,6 +40,7 @@ struct ReleaseOne {
   Callers callers = {};  // empty: they got UNAVAILABLE, and the release goes on regardless
   SharedText log_key = {};
   bool owed = false;  // a sessionless release that may have been applied, so it must be completed
+  std::optional<uint32_t> exit_code = std::nullopt;  // as in the Release
 };
 
 // The release of a whole hold that no client asked for, as at the end of a session.

@@ -34,6 +34,7 @@ struct Waiter {
   uint64_t fifo_number = 0;     // Place::number: `order` for a FIFO waiter, and 0 for a barging one
   bool owner_is_new = false;    // the daemon made the owner for this request, so it holds nothing
   bool reenters = false;        // it waits, and its owner held the key here when it arrived
+  bool is_job = false;          // see job_telemetry.h
   bool of_set = false;          // it is one key of an AcquireAll
   bool set_holds_some = false;  // that AcquireAll holds other keys meanwhile
   bool of_resumed_session = false;  // the store may know the owner's hold under an earlier epoch

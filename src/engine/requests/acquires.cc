@@ -9,6 +9,7 @@
 #include "src/base/status.h"
 #include "src/engine/api/stored_note.h"
 #include "src/engine/api/validate.h"
+#include "src/engine/records/job_telemetry.h"
 #include "src/engine/records/key_holders.h"
 
 namespace holdfast::engine {
@@ -72,8 +73,9 @@ void Acquires::Handle(Acquire&& asked) {
     if (command.head.received + command.wait < ctx_.now + kShortWait) {
       command.wait = absl::ZeroDuration();
     }
-  } else if (!waiter->replay_only && !Admit(command.head, command.name.ns, 1)) {
-    return;
+  } else if (!waiter->replay_only) {
+    const absl::Status admitted = Admit(command.head, command.name.ns, 1);
+    if (!admitted.ok()) return RecordJobRefusal(command, command.name, session, admitted, ctx_);
   }
   AppendTraceparent(command.traceparent, command.note);
   waiter->owner_is_new = command.owner.empty();
@@ -86,12 +88,11 @@ void Acquires::Handle(Acquire&& asked) {
   Start(std::move(waiter));
 }
 
-bool Acquires::Admit(const CommandHead& head, const SharedText& ns, size_t keys) {
-  if (!ctx_.draining && ctx_.policy == nullptr) return true;
-  const absl::Status status =
-      ctx_.draining ? Environment::Draining() : admission_.ChargeRate(head, keys);
+absl::Status Acquires::Admit(const CommandHead& head, const SharedText& ns, size_t keys) {
+  if (!ctx_.draining && ctx_.policy == nullptr) return absl::OkStatus();
+  absl::Status status = ctx_.draining ? Environment::Draining() : admission_.ChargeRate(head, keys);
   if (!status.ok()) ctx_.outbox.RefuseAcquire(ns, head.reply_to, status);
-  return status.ok();
+  return status;
 }
 
 absl::Status Acquires::NoteReentry(Session* session, const KeyName& name, const SharedText& owner) {
@@ -164,12 +165,15 @@ absl::Status Acquires::RoomFor(const Waiter& waiter, const Key& key) const {
 void Acquires::Start(std::unique_ptr<Waiter> owned) {
   Key& key = ctx_.keys.FindOrAdd(owned->command.name);
   owned->tenant = ctx_.tenants.Of(owned->command.head.principal);
-  if (const Session* const session = ctx_.sessions.Find(owned->session)) {
+  const Session* const session = ctx_.sessions.Find(owned->session);
+  owned->is_job = IsJob(owned->command, session);
+  if (session != nullptr) {
     owned->epoch = session->epoch();
     owned->of_resumed_session = session->resumed();
   }
   if (const absl::Status room = RoomFor(*owned, key); !room.ok()) {
     ctx_.outbox.RefuseAcquire(key.name.ns, owned->callers[0].to, room);
+    if (owned->is_whole_request()) RecordJobRefusal(owned->command, key.name, session, room, ctx_);
     return ctx_.agenda.NoteChange(key);
   }
   owned->reenters = owned->waits() && IsHeldBy(key, owned->command.owner);

@@ -29,7 +29,7 @@ class Acquires {
   void Start(std::unique_ptr<Waiter> waiter);
   // Whether a new request for `keys` keys may begin. If not, it has been refused: the daemon
   // drains, or its caller is over its rate quota.
-  bool Admit(const CommandHead& head, const SharedText& ns, size_t keys);
+  absl::Status Admit(const CommandHead& head, const SharedText& ns, size_t keys);
   // Notes a re-entry that arrives before its session's resume is confirmed. Call it for every
   // acquire, repeated or not. It returns an error if such a re-entry has also come on another
   // stream with the same secret. The caller must then refuse the acquire unless it is in the

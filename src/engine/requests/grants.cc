@@ -11,6 +11,7 @@
 #include "src/engine/api/errors.h"
 #include "src/engine/api/hold_id.h"
 #include "src/engine/records/hold_telemetry.h"
+#include "src/engine/records/job_telemetry.h"
 #include "src/engine/records/key_holders.h"
 
 namespace holdfast::engine {
@@ -236,12 +237,20 @@ void Grants::Deliver(const Waiter& waiter, const KeyRequest& request, const Gran
     // The confirmation came before this response, so it did not move the hold to the new epoch.
     const bool unfenced = hold->session->confirmed() && request.ref.epoch != hold->session->epoch();
     if (began_elsewhere || unfenced) watchdog_.RenewNow(*hold);
+    if (granted.hold_count == 1 && granted.owner_count > 1) NoteJobJoined(*hold);
   }
   if (waiter.is_whole_request()) {
     ctx_.telemetry.CountGrant(request.ref.name.ns, waiter.command.head.received, ctx_.now);
     if (hold == nullptr) {
       RecordSessionless(HistoryEvent::Kind::kGranted, request.ref.name, request.ref.owner,
                         granted.hold_id, ctx_, granted.token, waiter.command.note);
+    }
+    if (IsJobHold(granted.hold_id) && granted.owner_count == 1) {
+      RecordJobStart({.token = granted.token,
+                      .name = request.ref.name,
+                      .owner = request.ref.owner,
+                      .hold_id = granted.hold_id},
+                     waiter.command, ctx_.sessions.Find(waiter.session), ctx_);
     }
   }
   if (!waiter.log_key.empty()) {

@@ -9,6 +9,7 @@
 #include "src/engine/api/validate.h"
 #include "src/engine/holding/reclaim.h"
 #include "src/engine/records/hold_telemetry.h"
+#include "src/engine/records/job_telemetry.h"
 #include "src/engine/records/key_holders.h"
 
 namespace holdfast::engine {
@@ -63,6 +64,7 @@ void Releases::Handle(Release&& command) {
   if (!claim.ok()) return ctx_.outbox.Reply(caller.to, claim);
   if (hold != nullptr && holds_.IsOver(*hold)) return ctx_.outbox.Reply(caller.to, HoldIsOver());
   if (hold != nullptr) NoteClientRelease(*hold, command.nested);
+  if (hold != nullptr) NoteJobRelease(command, *hold);
   if (hold != nullptr && DropsMinHold(command, *hold)) {
     ctx_.requests.AddUndo(*hold->key, hold->ref(), hold->details->min_hold_op, hold,
                           /*granted=*/true);
@@ -84,7 +86,10 @@ void Releases::Handle(Release&& command) {
     return ctx_.outbox.Reply(caller.to, ctx_.StoreUnreachable());
   }
 
-  ReleaseOne release{.id = ctx_.NewRecordId(), .callers = {caller}, .log_key = log_key};
+  ReleaseOne release{.id = ctx_.NewRecordId(),
+                     .callers = {caller},
+                     .log_key = log_key,
+                     .exit_code = command.exit_code};
   if (hold != nullptr && !ctx_.store_up) {
     ctx_.outbox.ReplyAll(release.callers,
                          StatusOf(ctx_.store_down, "the daemon will keep retrying the release"));
@@ -159,8 +164,9 @@ void Releases::OnReleased(Key& key, const KeyRequest& request, const StoreReply&
   }
   Finish(*request.release(), ReleaseAnswer{released->owner_count});
   if (request.hold == 0 && released->hold_count == 0) {
+    const std::optional<uint32_t> exit_code = request.release()->exit_code;
     RecordSessionless(HistoryEvent::Kind::kReleased, key.name, request.ref.owner,
-                      request.ref.hold_id, ctx_);
+                      request.ref.hold_id, ctx_, /*token=*/0, /*note=*/{}, exit_code);
   }
   if (hold != nullptr) holds_.SetCount(*hold, released->hold_count);
   if (hold != nullptr && released->hold_count == 0) holds_.Drop(*hold);

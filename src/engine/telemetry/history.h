@@ -44,6 +44,8 @@ struct History {
   EventRing routine{1024};
   EventRing incidents{8192};
   EventRing store{16};
+  // What the server writes to the store's history of jobs (records/job_telemetry.h).
+  EventRing jobs{4096};
   // For the audit log: holds that a new policy ended, and, without a name, sessions that it closed.
   EventRing revocations{8192};
 

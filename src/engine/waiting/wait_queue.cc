@@ -7,6 +7,7 @@
 #include "src/base/check.h"
 #include "src/base/status.h"
 #include "src/engine/api/errors.h"
+#include "src/engine/records/job_telemetry.h"
 #include "src/engine/records/key_holders.h"
 
 namespace holdfast::engine {
@@ -144,6 +145,10 @@ void WaitQueue::Respond(Waiter& waiter, const Response& response) {
   if (waiter.is_whole_request()) {
     ctx_.telemetry.CountRefusal(waiter.key->name.ns, response, waiter.command.head.received,
                                 ctx_.now);
+    if (waiter.is_job) {
+      RecordJobRefusal(waiter.command, waiter.key->name, ctx_.sessions.Find(waiter.session),
+                       response, ctx_);
+    }
   }
   ctx_.outbox.ReplyAll(waiter.callers, response);
   Remove(waiter);
