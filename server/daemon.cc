@@ -339,7 +339,7 @@ absl::Status Daemon::StartHttp() {
 std::unique_ptr<Fleet> Daemon::MakeFleet(uv_loop_s* loop, Directory& directory,
                                          const engine::Engine& engine) const {
   return std::make_unique<Fleet>(FleetContext{loop, directory, engine, clock_, wall_clock_, id_},
-                                 OwnDaemonInfo(options_, id_));
+                                 OwnDaemonInfo(options_, id_), options_.monitored_jobs);
 }
 
 void Daemon::SignOff() {

@@ -130,6 +130,16 @@ groups:
           summary: Locks were lost at a daemon that no longer runs ({{ $labels.reason }}).
           runbook: docs/runbook.md#holdfastlockslostatexit
 
+      - alert: HoldfastJobOverdue
+        # Every daemon with --monitor-job reports the job, and the latest deadline knows the latest success.
+        expr: time() - max by (namespace, job, lock_namespace, key) (holdfast_job_deadline_timestamp_seconds) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: The job with the key {{ $labels.key }} in the lock namespace {{ $labels.lock_namespace }} has not succeeded in time.
+          runbook: docs/runbook.md#holdfastjoboverdue
+
       - alert: HoldfastLocksRevoked
         expr: |
           (

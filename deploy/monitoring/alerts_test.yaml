@@ -272,6 +272,31 @@ tests:
               summary: Locks were lost at a daemon that no longer runs (crashed).
               runbook: docs/runbook.md#holdfastlockslostatexit
 
+  - name: a daemon counts as dead until its clients have resumed
+    interval: 20s
+    input_series:
+      - {series: 'holdfast_exited_daemon_losses{job="j", instance="a", reason="crashed"}', values: 0 0 0 1 1 0 0 0 0 0}
+    alert_rule_test:
+      - {alertname: HoldfastLocksLostAtExit, eval_time: 1m}
+      - {alertname: HoldfastLocksLostAtExit, eval_time: 2m}
+
+  - name: one job misses its deadline, and one daemon has not seen the other job's success
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_job_deadline_timestamp_seconds{job="j", instance="a", lock_namespace="n", key="late"}', values: 90x5}
+      - {series: 'holdfast_job_deadline_timestamp_seconds{job="j", instance="b", lock_namespace="n", key="late"}', values: 90x5}
+      - {series: 'holdfast_job_deadline_timestamp_seconds{job="j", instance="a", lock_namespace="n", key="done"}', values: 90x5}
+      - {series: 'holdfast_job_deadline_timestamp_seconds{job="j", instance="b", lock_namespace="n", key="done"}', values: 90 90 900x3}
+    alert_rule_test:
+      - {alertname: HoldfastJobOverdue, eval_time: 1m}
+      - alertname: HoldfastJobOverdue
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: j, lock_namespace: "n", key: late}
+            exp_annotations:
+              summary: The job with the key late in the lock namespace n has not succeeded in time.
+              runbook: docs/runbook.md#holdfastjoboverdue
+
   - name: a policy change ends a lock
     interval: 1m
     input_series:

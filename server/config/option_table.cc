@@ -211,6 +211,35 @@ std::vector<std::string> ReleaseDelayTexts(const Options& options) {
   return texts;
 }
 
+absl::Status SetMonitoredJob(absl::string_view value, Options& options) {
+  absl::Status wrong =
+      NotAllowed(absl::StrCat("NAMESPACE:KEY=DURATION, such as default:report=26h; from 1s to ",
+                              DurationText(MonitoredJob::kMaxInterval), ", for at most ",
+                              MonitoredJob::kMaxJobs, " different keys"));
+  const size_t colon = value.find(':');
+  const size_t equals = value.rfind('=');
+  if (equals == absl::string_view::npos || equals < colon) return wrong;
+  MonitoredJob job{{value.substr(0, colon), value.substr(colon + 1, equals - colon - 1)}, {}};
+  std::vector<MonitoredJob>& jobs = options.monitored_jobs;
+  const bool is_valid = CheckNamespace(job.name.ns).ok() && CheckKey(job.name.key).ok() &&
+                        SetDuration(value.substr(equals + 1), absl::Seconds(1),
+                                    MonitoredJob::kMaxInterval, "", job.interval)
+                            .ok();
+  const bool is_new = std::ranges::count(jobs, job.name, &MonitoredJob::name) == 0;
+  if (!is_valid || !is_new || jobs.size() >= MonitoredJob::kMaxJobs) return wrong;
+  jobs.push_back(std::move(job));
+  return absl::OkStatus();
+}
+
+std::vector<std::string> MonitoredJobTexts(const Options& options) {
+  std::vector<std::string> texts;
+  texts.reserve(options.monitored_jobs.size());
+  for (const MonitoredJob& job : options.monitored_jobs) {
+    texts.push_back(absl::StrCat(job.name.ns, ":", job.name.key, "=", DurationText(job.interval)));
+  }
+  return texts;
+}
+
 std::string LogLevelName(LogLevel level) {
   constexpr std::array<const char*, 4> kNames = {"error", "warn", "info", "debug"};
   return kNames.at(static_cast<size_t>(level));
@@ -414,6 +443,10 @@ const OptionSpec kTable[] = {
      "NAMESPACE:PREFIX=DURATION: keep matching keys locked after a crash or loss, for resources "
      "that cannot check fencing tokens; repeatable",
      SetReleaseDelay, ReleaseDelayTexts, [](Options& o) { o.release_delays.clear(); }},
+    {"monitor-job", "RULE", kEverywhere, true,
+     "NAMESPACE:KEY=DURATION: export metrics of this job's last success, which is overdue after "
+     "that time; repeatable",
+     SetMonitoredJob, MonitoredJobTexts, [](Options& o) { o.monitored_jobs.clear(); }},
     {"log-level", "LEVEL", kEverywhere, false, "error, warn, info or debug", SetLogLevel,
      [](const Options& o) { return std::vector<std::string>{LogLevelName(o.log_level)}; }},
     {"log-format", "FORMAT", kEverywhere, false, "text or json, on standard error", SetLogFormat,

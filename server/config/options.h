@@ -22,9 +22,19 @@
 #include "server/config/connection_limits.h"
 #include "server/process/log.h"
 #include "src/base/limits.h"
+#include "src/base/names.h"
 #include "src/engine/engine.h"
 
 namespace holdfast::server {
+
+// A job whose last success the metrics report.
+struct MonitoredJob {
+  static constexpr size_t kMaxJobs = 100;
+  static constexpr absl::Duration kMaxInterval = absl::Hours(34 * 24);
+
+  KeyName name;
+  absl::Duration interval;  // the longest time from one success to the next
+};
 
 struct Options {
   // "127.0.0.1:7420", "[::1]:7420", "unix:///run/holdfast/holdfast.sock"; port 0: any free one.
@@ -59,6 +69,7 @@ struct Options {
   size_t max_holds_per_session = limits::kDefaultMaxHoldsPerSession;
   size_t max_sessionless_holds = limits::kDefaultMaxHolds;
   std::vector<engine::ReleaseDelay> release_delays;
+  std::vector<MonitoredJob> monitored_jobs;
   LogLevel log_level = LogLevel::kInfo;
   LogFormat log_format = LogFormat::kText;
   absl::Duration drain_limit = absl::Seconds(10);

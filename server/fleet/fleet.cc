@@ -21,7 +21,8 @@ bool EndsChannel(const engine::Event& event) {
 
 }  // namespace
 
-Fleet::Fleet(FleetContext context, v1::DaemonInfo self)
+Fleet::Fleet(FleetContext context, v1::DaemonInfo self,
+             const std::vector<MonitoredJob>& monitored_jobs)
     : context_(std::move(context)),
       heartbeat_(&context_, std::move(self)),
       clients_(&context_),
@@ -29,6 +30,7 @@ Fleet::Fleet(FleetContext context, v1::DaemonInfo self)
       history_(&context_),
       moves_(&context_),
       jobs_(&context_),
+      job_monitor_(&context_, monitored_jobs),
       busy_answers_(&context_, kBusyLookupTimeout, &ready_),
       reports_(&context_, kReportLookupTimeout, &ready_) {}
 

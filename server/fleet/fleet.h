@@ -14,6 +14,7 @@
 #include "server/fleet/fleet_report.h"
 #include "server/fleet/heartbeat.h"
 #include "server/fleet/history_writer.h"
+#include "server/fleet/job_monitor.h"
 #include "server/fleet/job_writer.h"
 #include "server/fleet/move_log.h"
 #include "server/fleet/waiter_publisher.h"
@@ -23,7 +24,7 @@ namespace holdfast::server {
 class Fleet {
  public:
   // `self` has the fields that never change. Destroy it only after the store has stopped.
-  Fleet(FleetContext context, v1::DaemonInfo self);
+  Fleet(FleetContext context, v1::DaemonInfo self, const std::vector<MonitoredJob>& monitored_jobs);
 
   // Sees each command before the engine does.
   void OnCommand(const engine::Command& command) {
@@ -47,6 +48,7 @@ class Fleet {
 
   // Without `with_activity` the report has the daemons only. Fails with UNAVAILABLE.
   void Report(bool with_activity, OnFleetReport done);
+  std::vector<JobStatus> job_statuses() const { return job_monitor_.statuses(); }
   const std::string& daemon_id() const { return context_.daemon_id; }
   void set_admin_address(const std::string& address) { heartbeat_.set_admin_address(address); }
   // Writes the remaining history and the last heartbeat, and then calls `done`.
@@ -63,6 +65,7 @@ class Fleet {
   HistoryWriter history_;
   MoveLog moves_;
   JobWriter jobs_;
+  JobMonitor job_monitor_;
   std::vector<engine::Event> ready_;
   // Apart, so that a busy answer does not wait for a large report.
   AnswerQueue busy_answers_;

@@ -152,7 +152,8 @@ LoopSnapshot EngineLoop::Impl::TakeSnapshot() const {
           .awaits_first_grant = probe_.has_value() && probe_->awaits_first_grant(),
           .store_error = store_error_,
           .incidents = telemetry.history.LatestIncidents(LoopSnapshot::kMaxIncidents),
-          .store_members = store_ != nullptr ? store_->members() : std::vector<StoreMember>()};
+          .store_members = store_ != nullptr ? store_->members() : std::vector<StoreMember>(),
+          .jobs = fleet_ != nullptr ? fleet_->job_statuses() : std::vector<JobStatus>()};
 }
 
 EngineLoop::EngineLoop(engine::EngineOptions options, StoreFactory make_store, IdSource* ids,

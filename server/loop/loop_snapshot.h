@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "server/fleet/job_status.h"
 #include "src/base/clock.h"
 #include "src/engine/api/history_event.h"
 #include "src/engine/engine.h"
@@ -28,6 +29,7 @@ struct LoopSnapshot {
   // The latest losses and force-releases of all keys, and the store's events; oldest first.
   std::vector<engine::HistoryEvent> incidents;
   std::vector<StoreMember> store_members = {};
+  std::vector<JobStatus> jobs = {};
 
   bool in_grace() const { return status.grace_until > at; }
 };

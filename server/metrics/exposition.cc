@@ -93,6 +93,22 @@ void AddStoreMetrics(const LoopSnapshot& loop, MetricList& list) {
       .Add(SeriesValue(std::max(loop.status.grace_until - loop.at, absl::ZeroDuration())));
 }
 
+void AddJobMetrics(const std::vector<JobStatus>& jobs, MetricList& list) {
+  if (jobs.empty()) return;
+  const auto add = [&](absl::Time JobStatus::*time) {
+    for (const JobStatus& job : jobs) {
+      list.Add(SeriesValue(job.*time),
+               {{"key", std::string(job.name.key)}, {kNamespaceLabel, std::string(job.name.ns)}});
+    }
+  };
+  list.Gauge("holdfast_job_last_success_timestamp_seconds",
+             "When a monitored job last succeeded at any daemon, in Unix time, or 0.");
+  add(&JobStatus::last_success);
+  list.Gauge("holdfast_job_deadline_timestamp_seconds",
+             "When a monitored job must have succeeded again, in Unix time.");
+  add(&JobStatus::deadline);
+}
+
 void AddAccessMetrics(const engine::Stats& stats, const ProcessFacts& process, MetricList& list) {
   list.Counter("holdfast_denials_total", "Requests that the policy refused, by action.");
   for (size_t i = 0; i < process.denials.size(); ++i) {
@@ -146,6 +162,7 @@ std::string RenderMetrics(const Observation& observed, const ProcessFacts& proce
   MetricList list;
   AddLockMetrics(observed.loop->stats, list);
   AddStoreMetrics(*observed.loop, list);
+  AddJobMetrics(observed.loop->jobs, list);
   AddAccessMetrics(observed.loop->stats, process, list);
   AddFileMetrics(process.files, list);
   AddDaemonMetrics(observed, process, list);

@@ -95,7 +95,7 @@ def system(folder, redis_server):
 
 def test_each_alert_has_a_cause_a_unit_test_and_a_runbook_section():
     alerts = set(re.findall(r"- alert: (\w+)", RULES))
-    assert {*CAUSES, "HoldfastStoreMemberDown", "HoldfastEtcdNearlyFull"} == alerts
+    assert {*CAUSES, "HoldfastJobOverdue", "HoldfastStoreMemberDown", "HoldfastEtcdNearlyFull"} == alerts
     assert set(re.findall(r"- alertname: (\w+)", (MONITORING / "alerts_test.yaml").read_text())) == alerts
     assert set(re.findall(r"^## (\w+)", (MONITORING / "../../docs/runbook.md").read_text(), re.MULTILINE)) == alerts
     assert set(re.findall(r"runbook.md#(\w+)", RULES)) == {alert.lower() for alert in alerts}
@@ -107,6 +107,14 @@ def test_the_alert_fires(alert, system, folder):
         assert alert not in prometheus.firing()
         CAUSES[alert](system)
         until(lambda: alert in prometheus.firing(), 40, f"{alert} fires")
+
+
+def test_a_job_alerts_until_it_succeeds(folder, memory):
+    with Daemon(memory, ADMIN, "--monitor-job=default:report=8s") as daemon, Prometheus(folder, daemon) as prometheus:
+        assert holdfast(daemon.address, "run", "report", "--", "false").returncode == 1
+        until(lambda: "HoldfastJobOverdue" in prometheus.firing(), 40, "the alert fires")
+        assert holdfast(daemon.address, "run", "report", "--", "true").returncode == 0
+        until(lambda: "HoldfastJobOverdue" not in prometheus.firing(), 40, "the alert ends")
 
 
 def test_a_dead_redlock_server_alerts(folder):

@@ -237,7 +237,8 @@ def test_a_paused_daemon_reports_lag_and_late_renewals(daemon):
 
 def test_the_manual_lists_exactly_the_exported_metrics(memory, folder):
     certificate, key = Authority(folder).issue("daemon", days=30)
-    with Daemon(memory, ADMIN, f"--tls-cert={certificate}", f"--tls-key={key}", ready=False) as daemon:
+    with Daemon(memory, ADMIN, f"--tls-cert={certificate}", f"--tls-key={key}", "--monitor-job=default:k=1h", ready=False) as daemon:
+        until(lambda: "holdfast_job_" in Metrics(daemon).text, TIMEOUT, "the job has been read")
         metrics = Metrics(daemon)
     assert metrics("holdfast_tls_certificate_expiry_timestamp_seconds") == pytest.approx(time.time() + 30 * 86400, abs=300)
     assert metrics("process_start_time_seconds") == pytest.approx(time.time(), abs=300)
