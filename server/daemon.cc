@@ -71,6 +71,7 @@ engine::EngineOptions EngineOptionsOf(const Options& options, const std::string&
   to.default_lease = options.session_lease;
   to.default_max_hold = MaxHoldOf(options);
   to.default_fifo = options.default_fifo;
+  to.per_request_limits = options.per_request_limits;
   to.drain_linger = options.drain_linger;
   to.release_delays = options.release_delays;
   to.max_waiters = options.max_waiters;

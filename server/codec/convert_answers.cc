@@ -286,6 +286,7 @@ void ToMessage(const engine::InspectAnswer& answer, v1::KeyState& to) {
   to.set_pinned(report.pinned);
   to.set_mode(report.free() ? v1::MODE_UNSPECIFIED : static_cast<v1::Mode>(report.mode));
   to.set_limit(report.free() ? 0 : report.limit);
+  to.set_other_limit(report.free() ? 0 : answer.other_limit);
   to.set_fencing_token(report.free() ? 0 : report.token);
   to.set_holder_count(report.holds);
   for (const HolderState& holder : report.holders) {

@@ -245,6 +245,13 @@ std::string LogLevelName(LogLevel level) {
   return kNames.at(static_cast<size_t>(level));
 }
 
+absl::Status SetSemaphoreLimit(absl::string_view text, Options& options) {
+  const std::string value = absl::AsciiStrToLower(text);
+  if (value != "fixed" && value != "per-request") return NotAllowed("fixed or per-request");
+  options.per_request_limits = value == "per-request";
+  return absl::OkStatus();
+}
+
 absl::Status SetOrdering(absl::string_view text, Options& options) {
   const std::string value = absl::AsciiStrToLower(text);
   if (value != "barging" && value != "fifo") return NotAllowed("barging or fifo");
@@ -382,6 +389,13 @@ const OptionSpec kTable[] = {
      SetOrdering,
      [](const Options& o) {
        return std::vector<std::string>{o.default_fifo ? "fifo" : "barging"};
+     }},
+    {"semaphore-limit", "MODE", kEverywhere, false,
+     "fixed (all requests for a key must give the same limit) or per-request (each waits until "
+     "fewer permits are taken than its own limit)",
+     SetSemaphoreLimit,
+     [](const Options& o) {
+       return std::vector<std::string>{o.per_request_limits ? "per-request" : "fixed"};
      }},
     {"no-grace", "", kEverywhere, false,
      "skip the grace period at start; safe only if no locks are held",

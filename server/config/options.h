@@ -56,6 +56,7 @@ struct Options {
   absl::Duration session_lease = limits::kDefaultLease;
   absl::Duration default_max_hold = limits::kDefaultMaxHold;  // 0: none
   bool default_fifo = false;
+  bool per_request_limits = false;
   bool no_grace = false;
   bool empty_state_grace = false;  // else: no state means a new life
   size_t acked_replicas = 0;       // that must have a grant before it counts

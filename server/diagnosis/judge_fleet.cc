@@ -45,6 +45,14 @@ void JudgeDeadDaemons(const v1::ListDaemonsResponse& list, const Check& check) {
              "Run `holdfast daemons`, and look for a crash, an OOM kill or a network fault there.");
 }
 
+std::string RiskOfDifference(const std::string& option) {
+  if (option == "namespace") return "Clients that set no namespace can hold the same key at once.";
+  if (option == "semaphore-limit") {
+    return "If limits differ, requests fail at some daemons, and a failover can lose permits.";
+  }
+  return "The pause and the safety of a failover follow the worst value.";
+}
+
 void JudgeSharedSettings(const v1::ListDaemonsResponse& list, const Check& check) {
   // For each option and value, the daemons that have it.
   std::map<std::string, std::map<std::string, std::vector<const v1::DaemonInfo*>>> options;
@@ -53,6 +61,13 @@ void JudgeSharedSettings(const v1::ListDaemonsResponse& list, const Check& check
     if (daemon.state() >= v1::DAEMON_STATE_STOPPED) continue;
     ++running;
     for (const auto& [name, value] : daemon.settings()) options[name][value].push_back(&daemon);
+  }
+  if (const auto limit = options.find("semaphore-limit"); limit != options.end()) {
+    for (const v1::DaemonInfo& daemon : list.daemons()) {
+      const bool is_fixed = daemon.settings().count(limit->first) == 0;
+      if (is_fixed && daemon.state() < v1::DAEMON_STATE_STOPPED)
+        limit->second["fixed"].push_back(&daemon);
+    }
   }
   std::vector<std::string> same;
   for (const auto& [name, values] : options) {
@@ -71,9 +86,7 @@ void JudgeSharedSettings(const v1::ListDaemonsResponse& list, const Check& check
                               daemons.size() > 1 ? ", ...)" : ")"));
     }
     check.Warn(StrCat("--", name, " differs: ", absl::StrJoin(groups, "; ")),
-               name == "namespace"
-                   ? "Clients that set no namespace can hold the same key at once."
-                   : "The pause and the safety of a failover follow the worst value.",
+               RiskOfDifference(name),
                "Unless a rollout is in progress, set the same value on all daemons.");
   }
   if (same.size() == options.size()) {

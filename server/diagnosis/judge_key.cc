@@ -130,6 +130,13 @@ void JudgeKey(const KeyName& name, const absl::StatusOr<engine::InspectAnswer>& 
   }
   if (report.holds > shown) check.Ok(StrCat("further holders: ", report.holds - shown));
   JudgeBlockers(*state, check);
+  if (state->other_limit > 0) {
+    Check(findings, "key-limits", name.ToString())
+        .Warn(StrCat("limits differ: the latest grant had ", report.limit,
+                     ", and another request has ", state->other_limit),
+              "The key admits as many holders as the largest limit allows.",
+              "Unless a rollout is in progress, give all clients the same limit.");
+  }
   JudgeWaiters(*state, Check(findings, "key-waiters", name.ToString()));
   JudgeJob(*state, Check(findings, "key-runs", name.ToString()));
   if (state->history == nullptr) return;

@@ -85,6 +85,20 @@ void MergeWaiters(InspectAnswer& answer, const FleetView& view) {
   answer.waiters = std::move(merged);
 }
 
+// The store keeps only one limit, but daemons publish those of their waiters and of some holds.
+void NoteOtherLimits(InspectAnswer& answer, const FleetView& view) {
+  if (answer.report.limit == 0) return;
+  for (const WaiterInLine& waiter : answer.waiters) answer.NoteLimit(waiter.limit);
+  for (const auto& [id, daemon] : view.daemons) {
+    for (const HistoryEvent& grant : daemon.holds) {
+      if (grant.name == answer.report.name &&
+          std::ranges::count(answer.report.holders, grant.hold_id, &HolderState::hold_id) > 0) {
+        answer.NoteLimit(grant.limit);
+      }
+    }
+  }
+}
+
 // A daemon that dies records no loss, but its last heartbeat names some of its holds.
 void AddHoldsOfDeadDaemons(const InspectAnswer& answer, const FleetView& view,
                            std::vector<HistoryEvent>& events) {
@@ -226,6 +240,7 @@ std::vector<engine::ClientPtr> ClientsOf(const std::vector<HolderState>& holders
 void CompleteInspection(InspectAnswer& answer, const FleetView& view) {
   answer.clients = ClientsOf(answer.report.holders, view);
   MergeWaiters(answer, view);
+  NoteOtherLimits(answer, view);
   if (answer.history == nullptr) return;
   answer.history = std::make_shared<engine::KeyHistory>(MergeHistory(answer, view));
 }

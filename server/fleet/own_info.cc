@@ -31,6 +31,8 @@ v1::DaemonInfo OwnDaemonInfo(const Options& options, const std::string& daemon_i
     }
     (*info.mutable_settings())[std::string(option.name)] = absl::StrJoin(option.get(options), ",");
   }
+  // Absent means fixed, also for a daemon that does not know the option.
+  if (options.per_request_limits) (*info.mutable_settings())["semaphore-limit"] = "per-request";
   return info;
 }
 

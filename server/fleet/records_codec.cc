@@ -84,6 +84,7 @@ void Fill(const HistoryEvent& event, Moment now, stored::Event& to) {
   to.set_exit_code(event.exit_code.value_or(0));
   to.set_not_acquired_reason(event.not_acquired);
   to.set_error_reason(static_cast<uint32_t>(event.error));
+  to.set_limit(event.limit);
 }
 
 std::optional<HistoryEvent> EventOf(const stored::Event& event, Moment now) {
@@ -109,7 +110,8 @@ std::optional<HistoryEvent> EventOf(const stored::Event& event, Moment now) {
       .fingerprint = event.owner_fingerprint(),
       .exit_code = event.has_result() ? std::optional(event.exit_code()) : std::nullopt,
       .not_acquired = static_cast<uint8_t>(event.not_acquired_reason()),
-      .error = static_cast<Reason>(event.error_reason())};
+      .error = static_cast<Reason>(event.error_reason()),
+      .limit = event.limit()};
 }
 
 void Fill(const engine::WaiterInLine& waiter, stored::Waiters::Waiter& to) {
@@ -117,6 +119,7 @@ void Fill(const engine::WaiterInLine& waiter, stored::Waiters::Waiter& to) {
   to.set_note(ShortNote(waiter.note));
   to.set_mode(static_cast<uint32_t>(waiter.mode));
   to.set_number(waiter.number);
+  to.set_limit(waiter.limit);
   to.set_waiting_for_ms(absl::ToInt64Milliseconds(waiter.waiting_for));
   to.set_gives_up_in_ms(absl::ToInt64Milliseconds(waiter.gives_up_in));
   if (waiter.client != nullptr) Fill(*waiter.client, *to.mutable_client());
@@ -224,7 +227,8 @@ std::vector<engine::KeyWaiters> DecodeWaiters(const Directory::Entry& entry, Mom
                std::max(absl::Milliseconds(waiter.gives_up_in_ms()) - age, absl::ZeroDuration()),
            .number = waiter.number(),
            .client = waiter.has_client() ? ClientOf(waiter.client()) : nullptr,
-           .fingerprint = waiter.owner_fingerprint()});
+           .fingerprint = waiter.owner_fingerprint(),
+           .limit = waiter.limit()});
     }
   }
   return keys;

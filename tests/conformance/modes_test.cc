@@ -246,6 +246,27 @@ TEST_P(ModesTest, AnotherLimitIsRefusedAndNamesTheKeys) {
   Expect<Granted>(Permit("b", 3));
 }
 
+TEST_P(ModesTest, ARequestWithItsOwnLimitJoinsWhileFewerPermitsAreTaken) {
+  if (!environment_->has_permits()) GTEST_SKIP();
+  const auto own = [this](const std::string& owner, uint32_t limit) {
+    AcquireOp op = Permit(owner, limit);
+    op.own_limit = true;
+    return op;
+  };
+  Expect<Granted>(own("a", 1));
+  Expect<Granted>(own("b", 3));
+  EXPECT_EQ(Look().limit, 3u);
+  Expect<Busy>(own("c", 2));
+  EXPECT_EQ(Expect<Granted>(own("a", 1)).owner_count, 2u) << "a re-entry needs no room";
+  EXPECT_EQ(Look().limit, 3u) << "only a new owner changes the key's limit";
+  Expect<Granted>(own("c", 3));
+  Expect<Busy>(own("d", 3));
+  EXPECT_TRUE(Give(own("b", 3)).freed);
+  EXPECT_TRUE(Give(own("c", 3)).freed);
+  EXPECT_FALSE(Expect<Granted>(own("d", 2)).more_fit);
+  EXPECT_EQ(Expect<ModeRefused>(Permit("e", 3)).limit, 2u);
+}
+
 TEST_P(ModesTest, ARepeatedCommandIsNotCountedTwiceInAnyMode) {
   for (const Mode mode : ModesOfSeveral()) {
     const bool permit = mode == Mode::kPermit;

@@ -39,10 +39,11 @@ std::string Text(const std::vector<HolderState>& holders) {
 
 struct RequestText {
   std::string operator()(const AcquireOp& op) const {
-    std::string text = absl::StrCat(
-        "acquire ", Text(op.hold), " mode ", static_cast<int>(op.mode), " limit ", op.limit,
-        " lease ", Text(op.lease), " max ", Text(op.max_hold), " min ", Text(op.min_hold),
-        " delay ", Text(op.release_delay), " age ", Text(op.held_for), " op '", op.op_id, "'");
+    std::string text =
+        absl::StrCat("acquire ", Text(op.hold), " mode ", static_cast<int>(op.mode),
+                     op.own_limit ? " own limit " : " limit ", op.limit, " lease ", Text(op.lease),
+                     " max ", Text(op.max_hold), " min ", Text(op.min_hold), " delay ",
+                     Text(op.release_delay), " age ", Text(op.held_for), " op '", op.op_id, "'");
     const char* const operations[] = {"acquire", "probe", "replay", "take over", "reclaim"};
     absl::StrAppend(&text, " as ", operations[op.operation.index()],
                     op.passes_grace() ? " passes_grace" : "");

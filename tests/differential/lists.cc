@@ -237,6 +237,8 @@ class ListMaker {
   void AddTerms(AcquireOp* op) {
     if (Chance(10)) op->mode = AnyMode();
     op->limit = RulesOf(op->mode).limited ? Limit() + (Chance(95) ? 0 : 1) : 0;
+    op->own_limit = op->limit > 0 && holds_made_ % 4 == 0;
+    if (op->own_limit && holds_made_ % 16 == 0) ++op->limit;
     operation::Attempt attempt = *op->attempt();
     attempt.refuse_reentry = Chance(6);
     attempt.others_wait = attempt.others_wait || Chance(10);
@@ -290,6 +292,7 @@ class ListMaker {
     op.hold.name = name;
     op.mode = modes_[IndexOf(name)];
     op.limit = RulesOf(op.mode).limited ? Limit() : 0;
+    op.own_limit = op.own_limit && op.limit > 0;
     op.release_delay = delays_[IndexOf(name)];
     op.operation = operation::Acquire{{
         .queue = QueueAction::kEnqueue,

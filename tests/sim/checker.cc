@@ -36,14 +36,15 @@ bool Checker::CompareWithOthers(const Hold& hold) {
   for (const Hold* other : valid_) {
     if (other->name != hold.name) continue;
     const bool same_owner = other->owner == hold.owner;
-    const bool same_terms = hold.mode == other->mode && hold.limit == other->limit;
+    const bool same_terms =
+        hold.mode == other->mode && (hold.limit == other->limit || largest_limit_ > 0);
     is_new = is_new && !same_owner;
     owners += same_owner ? 0 : 1;
     if (same_terms && (same_owner || !RulesOf(hold.mode).alone)) continue;
     Fail("two holders of ", hold.name.key, ": ", other->hold_id, " and ", hold.hold_id);
   }
   if (is_new && owners > 1) Count("keys with several holders");
-  if (RulesOf(hold.mode).limited && owners > hold.limit) {
+  if (RulesOf(hold.mode).limited && owners > std::max(hold.limit, largest_limit_)) {
     Fail(owners, " permits of ", hold.name.key, ", limit ", hold.limit);
   }
   return is_new;

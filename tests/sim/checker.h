@@ -66,6 +66,9 @@ class Checker {
   // For scenarios in which no client dies: nobody can lose what no client has received.
   void ExpectLossesOnlyOfGrants() { losses_need_grants_ = true; }
   bool strict() const { return strict_; }
+  // With per-request limits: a key's holders may have different ones, up to this. 0: they may not.
+  void set_largest_limit(uint32_t limit) { largest_limit_ = limit; }
+  uint32_t largest_limit() const { return largest_limit_; }
   // From now on, what clients rely on must be in this store.
   void CompareWith(TableServer* store) { store_ = store; }
   TableServer* store() const { return store_; }
@@ -133,6 +136,7 @@ class Checker {
 
   World& world_;
   Coverage& coverage_;
+  uint32_t largest_limit_ = 0;
   bool strict_ = false;
   bool losses_need_grants_ = false;
   TableServer* store_ = nullptr;

@@ -45,6 +45,10 @@ void Contention::DrawLimits() {
     options.max_holds_per_session = 1 + s_.seed / 8 % 2;
   }
   if (s_.seed % 5 == 2) options.policy = std::make_shared<SimPolicy>();
+  if (s_.seed % 7 == 3) {
+    options.per_request_limits = true;
+    s_.checker.set_largest_limit(3);
+  }
   if (s_.seed % 16 == 3) options.max_sessionless_holds = 1;
   s_.options.behind_proxy = world_.Chance(0.2);
   options.max_lease = absl::Milliseconds(400 * unit_);

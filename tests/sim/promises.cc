@@ -138,7 +138,8 @@ void Promises::CheckRecord(const KeyName& name, const table::KeyRecord& record) 
     owners += seen ? 0 : 1;
   }
   if (RulesOf(record.mode).alone && owners > 1) Break("two owners of ", name.key);
-  if (RulesOf(record.mode).limited && owners + record.kept_permits.size() > record.limit) {
+  if (RulesOf(record.mode).limited &&
+      owners + record.kept_permits.size() > std::max(record.limit, checker_->largest_limit())) {
     Break("too many permits of ", name.key);
   }
 }

@@ -76,6 +76,9 @@ std::string Headline(const v1::KeyState& state) {
   if (!mode.empty()) {
     parts.push_back(IsLimited(state.mode()) ? absl::StrCat(mode, "s of ", state.limit()) : mode);
   }
+  if (state.other_limit() > 0) {
+    parts.push_back(absl::StrCat("limits differ (also ", state.other_limit(), ")"));
+  }
   if (state.holder_count() > 1) parts.push_back(absl::StrCat(state.holder_count(), " holders"));
   if (state.queue_length() > 0) parts.push_back(absl::StrCat(state.queue_length(), " waiting"));
   return absl::StrJoin(parts, ", ");
@@ -145,6 +148,7 @@ json ToJson(const v1::KeyState& state) {
                  {"holders", json::array()}};
   if (!state.free()) object["mode"] = ModeName(state.mode());
   if (state.limit() > 0) object["limit"] = state.limit();
+  if (state.other_limit() > 0) object["other_limit"] = state.other_limit();
   for (const v1::Holder& holder : state.holders()) object["holders"].push_back(ToJson(holder));
   object["waiters"] = json::array();
   for (const v1::WaiterInLine& waiter : state.waiters())

@@ -99,15 +99,16 @@ class Definer {
           name, [to, mode] { to->mode = mode; }, help));
     };
     flag("--shared", v1::MODE_SHARED, "take a read lock");
-    is_mode(app_->add_option_function<uint32_t>(
-                    "--permits",
-                    [to](uint32_t permits) {
-                      to->mode = v1::MODE_PERMIT;
-                      to->permits = permits;
-                    },
-                    "take one of a semaphore's N permits; all clients must give the same N")
-                ->type_name("N")
-                ->check(WholeNumber(1, limits::kMaxPermitLimit)));
+    is_mode(
+        app_->add_option_function<uint32_t>(
+                "--permits",
+                [to](uint32_t permits) {
+                  to->mode = v1::MODE_PERMIT;
+                  to->permits = permits;
+                },
+                "take one of a semaphore's N permits; by default all clients must give the same N")
+            ->type_name("N")
+            ->check(WholeNumber(1, limits::kMaxPermitLimit)));
     app_->add_flag("--fifo", to->fifo,
                    "wait in order of arrival across daemons (on Redlock, within one)");
   }

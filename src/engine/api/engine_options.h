@@ -36,6 +36,8 @@ struct EngineOptions {
   absl::Duration default_max_hold = limits::kDefaultMaxHold;
   // The ordering of a request that sets none: FIFO if true, else BARGING.
   bool default_fifo = false;
+  // Each request for a permit brings its own limit (AcquireOp::own_limit), and defaults to FIFO.
+  bool per_request_limits = false;
   // How long a drain (the graceful shutdown) keeps watching a direct client that has left with its
   // holds, in order to release them if its process exits.
   absl::Duration drain_linger;

@@ -96,6 +96,7 @@ struct WaiterInLine {
   uint64_t number = 0;  // of its entry in the store's wait queue (Place::number)
   ClientPtr client = nullptr;
   SharedText fingerprint = {};  // in place of `owner`, if it waits at another daemon
+  uint32_t limit = 0;
 
   // False for an entry in the store's wait queue whose daemon has not published its waiters.
   bool has_details() const { return !owner.empty() || !fingerprint.empty(); }
@@ -133,6 +134,12 @@ struct InspectAnswer {
   std::shared_ptr<const KeyHistory> history = nullptr;  // if the Inspect asked for it
   bool token_only = false;                              // as in the Inspect
   absl::Duration grace_remaining = {};
+  uint32_t other_limit = 0;
+
+  // A hold or a waiter of the key has this limit; 0: none.
+  void NoteLimit(uint32_t limit) {
+    if (limit > 0 && report.limit > 0 && limit != report.limit) other_limit = limit;
+  }
 };
 
 struct ListAnswer {

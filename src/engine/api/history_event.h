@@ -48,6 +48,7 @@ struct HistoryEvent {
   // kRefused has a NotAcquiredReason, or else 0 and the reason of its error.
   uint8_t not_acquired = 0;
   Reason error = Reason::kUnspecified;
+  uint32_t limit = 0;  // of a permit, in a heartbeat
 };
 
 }  // namespace holdfast::engine

@@ -133,6 +133,7 @@ AcquireOp ReadHoldOp(HoldRef hold);
 // must be set.
 inline void FillTerms(const HoldTerms& terms, const EngineOptions& options, AcquireOp& op) {
   op.terms() = terms;
+  op.own_limit = options.per_request_limits && terms.limit > 0;
   op.release_delay = options.ReleaseDelayOf(op.hold.name);
 }
 

@@ -88,7 +88,8 @@ WaiterInLine Inspection::Describe(const Waiter& waiter, BootTime now) const {
           .waiting_for = now - waiter.callers[0].received,
           .gives_up_in = std::max(waiter.deadline - now, absl::ZeroDuration()),
           .number = waiter.fifo_number,
-          .client = session != nullptr ? session->client : waiter.command.client};
+          .client = session != nullptr ? session->client : waiter.command.client,
+          .limit = waiter.command.limit};
 }
 
 std::vector<KeyWaiters> Inspection::LongestWaits(absl::Duration at_least, BootTime now) const {
@@ -133,6 +134,9 @@ void Inspection::OnReport(const ForInspect& asked, StoreReply* reply) {
   if (report == nullptr) return ReplyFailure(to, *reply);
   InspectAnswer answer = WithWaiters(std::move(*report), limits::kMaxWaitersInReport);
   answer.token_only = asked.token_only;
+  if (const Key* key = answer.report.limit > 0 ? ctx_.keys.Find(answer.report.name) : nullptr) {
+    for (const Hold* hold : key->holds) answer.NoteLimit(hold->details->terms.limit);
+  }
   if (asked.history) answer.history = std::make_shared<KeyHistory>(HistoryOf(answer.report.name));
   ctx_.outbox.Reply(to, std::move(answer));
 }

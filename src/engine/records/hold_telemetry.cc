@@ -87,6 +87,7 @@ HistoryEvent GrantEventOf(const Hold& hold) {
   HistoryEvent event;
   FillEvent(hold, HistoryEvent::Kind::kGranted, hold.granted, event);
   event.granted = BootTime::Infinite();
+  event.limit = hold.details->terms.limit;
   return event;
 }
 

@@ -178,8 +178,10 @@ void Acquires::Start(std::unique_ptr<Waiter> owned) {
   }
   owned->reenters = owned->waits() && IsHeldBy(key, owned->command.owner);
   const Ordering ordering = owned->command.ordering;
-  const bool fifo =
-      ordering == Ordering::kDefault ? ctx_.options.default_fifo : ordering == Ordering::kFifo;
+  // Otherwise requests with a large limit would starve those with a small one.
+  const bool default_fifo =
+      ctx_.options.default_fifo || (ctx_.options.per_request_limits && owned->command.limit > 0);
+  const bool fifo = ordering == Ordering::kDefault ? default_fifo : ordering == Ordering::kFifo;
   owned->order = queue_.OrderOf(*owned);
   if (fifo) owned->fifo_number = owned->order;
   const bool is_first = key.waiters().empty();

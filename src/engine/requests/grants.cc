@@ -23,10 +23,11 @@ constexpr absl::Duration kAfterExpiry = absl::Milliseconds(2);
 absl::Status StatusOf(const ModeRefused& refused, const Acquire& asked) {
   const LockMode& held = RulesOf(refused.held);
   if (held.limited && asked.mode == refused.held) {
-    return Fail(
-        Reason::kLimitMismatch, "limit",
-        absl::StrCat("the key is held with a limit of ", refused.limit, ", but this request has ",
-                     asked.limit, "; all requests must give the same limit"));
+    return Fail(Reason::kLimitMismatch, "limit",
+                absl::StrCat("the key is held with a limit of ", refused.limit,
+                             ", but this request has ", asked.limit,
+                             "; all requests must give the same limit, unless the daemons have "
+                             "--semaphore-limit=per-request"));
   }
   if (!held.alone && !held.limited && RulesOf(asked.mode).alone) {
     return Fail(Reason::kUpgradeRefused, "mode",
@@ -179,7 +180,9 @@ void Grants::ScheduleWaiters(Key& key, const SharedText& owner, const Granted& g
   const Waiter* const next = key.first_waiter();
   if (next == nullptr) return;
   // The next waiter may be able to join the new holder.
-  const bool fits = granted.more_fit && CanJoin(granted.mode, next->command.mode);
+  const bool may_have_larger_limit = ctx_.options.per_request_limits && next->command.limit > 0;
+  const bool fits =
+      (granted.more_fit || may_have_larger_limit) && CanJoin(granted.mode, next->command.mode);
   if (fits) return ctx_.agenda.NoteMayBeFree(key);
   const absl::Duration until_free = granted.lease_remaining + kAfterExpiry;
   // The next attempt enters the shared queue, and has a release at another daemon announced.
@@ -280,6 +283,9 @@ void Grants::OnBusy(Key& key, const KeyRequest& request, Busy busy) {
   const AcquireAttempt& attempt = *request.attempt();
   const bool by_first = attempt.kind == AttemptKind::kTry;
   const bool foreign = std::ranges::any_of(busy.holders, &HolderState::foreign);
+  // The first waiter may have a smaller limit, so it must not be passed over for leaving a permit.
+  const bool keeps_order = ctx_.options.per_request_limits && !busy.holders.empty() &&
+                           RulesOf(busy.holders.front().mode).limited;
   CheckDisplaced(key, busy);
   if (by_first || !busy.holders.empty()) {
     NoteHolders(key, std::move(busy.holders), request.sent);
@@ -306,8 +312,8 @@ void Grants::OnBusy(Key& key, const KeyRequest& request, Busy busy) {
     if (request.sent < local_until) retry_at = std::min(retry_at, std::max(local_until, ctx_.now));
     scheduler_.RetryAt(key, retry_at);
   } else {
-    shared_queue_.NoteReserved(key, busy.handed_to, busy.free_in);
-    scheduler_.RetryAt(key, ctx_.now + limits::kWakeRetry);
+    if (!keeps_order) shared_queue_.NoteReserved(key, busy.handed_to, busy.free_in);
+    scheduler_.RetryAt(key, ctx_.now + (keeps_order ? busy.free_in : limits::kWakeRetry));
   }
   scheduler_.Subscribe(key);
 }

@@ -29,7 +29,7 @@ bool Replaces(const HoldRef& hold, const operation::Reclaim& reclaim, int64_t to
 }
 
 bool HasOtherLimit(const KeyRecord& record, const AcquireOp& op) {
-  return CanJoin(record.mode, op.mode) && !CanReenterAs(record, op.mode, op.limit);
+  return CanJoin(record.mode, op.mode) && !CanReenterAs(record, op);
 }
 
 }  // namespace
@@ -108,7 +108,7 @@ Result LockTable::Acquire(const AcquireOp& op, KeyRecord* record, BootTime now) 
   }
   if (record != nullptr) {
     if (HasOtherLimit(*record, op)) return ModeRefused{op.mode, record->limit};
-    if (!HasRoom(*record, op.mode)) return BusyOf(*record, op.mode, now);
+    if (!HasRoom(*record, op)) return BusyOf(*record, op.mode, now);
     if (auto busy = YieldToEarlier(op, *record, now)) return *std::move(busy);
   }
   if (now < grace_until_) return InGrace{.remaining = grace_until_ - now};
@@ -119,7 +119,7 @@ Result LockTable::Reenter(const AcquireOp& op, KeyRecord& record, const HoldReco
                           BootTime now) {
   const KeyName& name = op.hold.name;
   if (op.attempt()->refuse_reentry) return ReentryRefused{};
-  if (!CanReenterAs(record, op.mode, op.limit)) return ModeRefused{record.mode, record.limit};
+  if (!CanReenterAs(record, op)) return ModeRefused{record.mode, record.limit};
   if (CountOf(&record, op.hold.owner) >= limits::kMaxHoldCount) {
     return Failure(StoreFailureKind::kLimit,
                    "the owner has reached the maximum hold count for the key");

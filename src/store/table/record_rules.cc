@@ -133,19 +133,23 @@ bool HasRoom(const KeyRecord& record, Mode mode) {
          (!RulesOf(mode).limited || PermitsTaken(record) < record.limit);
 }
 
-bool CanReenterAs(const KeyRecord& record, Mode mode, uint32_t limit) {
-  return CanReenter(record.mode, mode) && (!RulesOf(mode).limited || record.limit == limit);
+bool HasRoom(const KeyRecord& record, const AcquireOp& op) {
+  if (!op.own_limit) return HasRoom(record, op.mode);
+  return CanJoin(record.mode, op.mode) && PermitsTaken(record) < op.limit;
+}
+
+bool CanReenterAs(const KeyRecord& record, const AcquireOp& op) {
+  return CanReenter(record.mode, op.mode) &&
+         (!RulesOf(op.mode).limited || op.own_limit || record.limit == op.limit);
 }
 
 bool HasRoomFor(const KeyRecord& record, const AcquireOp& reclaimed) {
   // Another hold of the same session must have ended since.
   if (FindHold(&record, reclaimed.hold, /*any_id=*/true) != nullptr) return false;
-  const bool same_limit = !RulesOf(reclaimed.mode).limited || record.limit == reclaimed.limit;
-  if (CountOf(&record, reclaimed.hold.owner) > 0) {
-    return CanReenterAs(record, reclaimed.mode, reclaimed.limit);
-  }
+  if (!CanReenterAs(record, reclaimed)) return false;
+  if (CountOf(&record, reclaimed.hold.owner) > 0) return true;
   // Nobody knows which of the stored permits have ended, so a reclaim may overfill a semaphore.
-  return same_limit && CanJoin(record.mode, reclaimed.mode) && !record.token_is_open;
+  return CanJoin(record.mode, reclaimed.mode) && !record.token_is_open;
 }
 
 int64_t NewestToken(const KeyRecord& record) {

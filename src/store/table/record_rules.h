@@ -44,8 +44,11 @@ BootTime EndOf(const HoldRecord& hold);
 // Whether a new owner can join in this mode.
 bool HasRoom(const KeyRecord& record, Mode mode);
 
-// Whether a current owner can reenter with this mode and limit.
-bool CanReenterAs(const KeyRecord& record, Mode mode, uint32_t limit);
+// The same for this request, which may bring its own limit.
+bool HasRoom(const KeyRecord& record, const AcquireOp& op);
+
+// Whether a current owner can reenter with this request's mode and limit.
+bool CanReenterAs(const KeyRecord& record, const AcquireOp& op);
 
 // Whether a reclaimed hold is compatible with the stored ones.
 bool HasRoomFor(const KeyRecord& record, const AcquireOp& reclaimed);

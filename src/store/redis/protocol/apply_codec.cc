@@ -54,6 +54,7 @@ Options OptionsOf(const AcquireOp& op) {
     options.emplace_back("mode", static_cast<int64_t>(mode));
   }
   if (RulesOf(mode).limited) options.emplace_back("limit", int64_t{limit});
+  if (op.own_limit) options.emplace_back("own_limit", int64_t{1});
   if (op.release_delay > absl::ZeroDuration()) {
     options.emplace_back("delay", Millis(op.release_delay));
   }

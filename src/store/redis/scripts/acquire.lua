@@ -34,6 +34,7 @@ local function join(call, lock, request)
   local is_next = first == call.daemon and place == request.place -- then a waiting writer came later
   if not is_next and (lock.writer_until or 0) > call.now then return refuse(call, lock, request) end
   if first and first ~= call.daemon then return refuse(call, lock, request, first) end
+  if request.own_limit and request.limit ~= lock.limit then lock.limit, lock.new_limit = request.limit, true end
   return grant.add(call, lock, request)
 end
 
@@ -49,8 +50,8 @@ local function take(call, lock, request)
     return {ANSWER_BUSY, -1, {}, MODE_EXCLUSIVE, ''}
   end
   if request.mode == MODE_EXCLUSIVE or request.mode ~= lock.mode then return refuse(call, lock, request) end
-  if (request.limit or 0) ~= lock.limit then return {ANSWER_MODE_REFUSED, lock.mode, lock.limit} end
-  if request.kind == OP_ACQUIRE and modes.has_room(lock) then return join(call, lock, request) end
+  if modes.has_other_limit(lock, request) then return {ANSWER_MODE_REFUSED, lock.mode, lock.limit} end
+  if request.kind == OP_ACQUIRE and modes.has_room(lock, request.limit) then return join(call, lock, request) end
   return refuse(call, lock, request)
 end
 

@@ -22,7 +22,7 @@ end
 
 -- Nobody knows which of the stored permits have ended, so a reclaim may overfill a semaphore.
 local function has_room(lock, request)
-  local same_mode = request.mode == lock.mode and (request.limit or 0) == lock.limit
+  local same_mode = request.mode == lock.mode and not modes.has_other_limit(lock, request)
   if locks.count(lock, request.owner) > 0 then return same_mode or request.mode == MODE_SHARED and lock.mode == MODE_EXCLUSIVE end
   return same_mode and (lock.mode == MODE_PERMIT or lock.mode == MODE_SHARED and modes.has_room(lock))
 end

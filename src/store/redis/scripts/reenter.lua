@@ -2,6 +2,7 @@
 -- An acquire, probe, replay or takeover by an owner that holds the key. `hold` is its hold in the request's session, or nil.
 local grant = require('grant')
 local locks = require('lock')
+local modes = require('modes')
 local ops = require('ops')
 local replies = require('replies')
 local save = require('save')
@@ -20,7 +21,7 @@ local function without_count(call, lock, request, hold)
     return replies.granted(call, lock, hold, true)
   end
   if request.refuse_reentry then return {ANSWER_REENTRY_REFUSED} end
-  local same_mode = request.mode == lock.mode and (request.limit or 0) == lock.limit
+  local same_mode = request.mode == lock.mode and not modes.has_other_limit(lock, request)
   local reads_own = request.mode == MODE_SHARED and lock.mode == MODE_EXCLUSIVE
   if not same_mode and not reads_own then return {ANSWER_MODE_REFUSED, lock.mode, lock.limit} end
   if locks.count(lock, request.owner) >= MAX_COUNT then return {ANSWER_TOO_MANY_COUNTS} end

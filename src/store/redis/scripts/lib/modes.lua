@@ -29,20 +29,24 @@ local function parse_field(call, lock, field, value)
   return kept_until
 end
 
--- Whether one more owner can join.
-local function has_room(lock)
+-- Whether the request's limit conflicts with the key's.
+local function has_other_limit(lock, request) return not request.own_limit and (request.limit or 0) ~= lock.limit end
+
+-- Whether one more owner can join under this limit, or else under the key's.
+local function has_room(lock, limit)
+  limit = limit or lock.limit
   if lock.mode == MODE_SHARED then return not lock.token or lock.token:byte() ~= TOKEN_IS_OPEN end
   local taken = lock.unread and lock.unread.taken or 0
   if lock.kept_permits then
     for _ in pairs(lock.kept_permits) do taken = taken + 1 end
   end
-  if taken + #lock.holds < lock.limit then return true end
+  if taken + #lock.holds < limit then return true end
   local seen = NEW_MAP -- an owner's holds share one permit
   for i = 1, #lock.holds do
     local owner = lock.holds[i].owner
     if not seen[owner] then seen[owner], taken = true, taken + 1 end
   end
-  return taken < lock.limit
+  return taken < limit
 end
 
 -- Keeps the permit of a hold that has ended. An owner's holds share one permit, so its hold with the least id, if it has
@@ -72,4 +76,5 @@ local function first_free(call, lock)
   return first
 end
 
-return {parse_field = parse_field, has_room = has_room, keep_permit = keep_permit, first_free = first_free}
+return {parse_field = parse_field, has_other_limit = has_other_limit, has_room = has_room, keep_permit = keep_permit,
+  first_free = first_free}

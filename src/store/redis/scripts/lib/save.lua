@@ -50,7 +50,7 @@ local function changed_fields(call, lock, counts)
   if lock.kept_permits then
     for field, kept_until in pairs(lock.kept_permits) do put(field, string.format(INT, kept_until)) end
   end
-  if not lock.stored and lock.mode ~= MODE_EXCLUSIVE then
+  if lock.new_limit or not lock.stored and lock.mode ~= MODE_EXCLUSIVE then
     put(FIELD_MODE, lock.mode == MODE_SHARED and MARK_SHARED or MARK_PERMIT .. string.format(INT, lock.limit))
   end
   return fields
