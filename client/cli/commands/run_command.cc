@@ -21,6 +21,7 @@
 #include "client/cli/run/release_locks.h"
 #include "client/cli/run/supervisor.h"
 #include "client/cli/run/take_lock.h"
+#include "client/cli/run/take_slot.h"
 #include "client/lib/session.h"
 #include "src/base/durations.h"
 #include "src/base/features.h"
@@ -43,9 +44,11 @@ Supervisor::Outcome RunUnderLock(const Supervisor::Parts& parts,
     locks.push_back({grant.key(), grant.owner(), grant.hold_id(), grant.fencing_token(),
                      grant.mode() == v1::MODE_PERMIT});
   }
+  Environment environment = EnvironmentInside(CurrentEnvironment(), locks);
+  if (options.has_slots) SetSlot(SlotNumberOf(grants.front()), environment);
   for (int retries = 0;; ++retries) {
     auto guard = Guard::Start({.command = options.command,
-                               .environment = EnvironmentInside(CurrentEnvironment(), locks),
+                               .environment = environment,
                                .signals = parts.signals,
                                .dies_with_parent = options.on_lost != OnLost::kContinue});
     if (!guard.ok()) return {.exit_code = report.Failure(guard.status())};

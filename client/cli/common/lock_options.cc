@@ -15,6 +15,7 @@ constexpr int kMaxRetries = 1'000'000;
 constexpr char kRunFooter[] =
     "The command receives HOLDFAST_TOKEN (the fencing token), HOLDFAST_KEY and HOLDFAST_OWNER\n"
     "for the first key. HOLDFAST_TOKENS has a line 'TOKEN KEY' for each key.\n"
+    "With --slots, HOLDFAST_SLOT is from 0 to N-1, and the first key is the mutex KEY/SLOT.\n"
     "\n"
     "The command shares the caller's process group and terminal. TERM, INT, HUP and QUIT sent to\n"
     "holdfast alone are forwarded to the job's processes in that group, and USR1 and USR2 to the\n"
@@ -60,6 +61,20 @@ CLI::Option* DefineOnLost(CLI::App* app, LockOptions* to) {
       ->type_name("term|kill|continue");
 }
 
+// After the other modes and --key.
+void DefineSlots(CLI::App* app, RunOptions* to) {
+  const auto set = [to](uint32_t slots) {
+    to->mode.mode = v1::MODE_PERMIT;
+    to->mode.permits = slots;
+    to->has_slots = true;
+  };
+  app->add_option_function<uint32_t>(
+         "--slots", set, "take one of N numbered slots, and pass its number in HOLDFAST_SLOT")
+      ->type_name("N")
+      ->check(WholeNumber(1, limits::kMaxPermitLimit))
+      ->excludes("--shared", "--permits", "--key");
+}
+
 void DefineQuiet(CLI::App* app, LockOptions* to) {
   app->add_flag(
       "--quiet", to->quiet,
@@ -73,6 +88,7 @@ void DefineRun(CLI::App* app, RunOptions* to) {
   define.Key(&to->key);
   define.MoreKeys(&to->more_keys);
   define.Mode(&to->mode);
+  DefineSlots(app, to);
   define.Wait(
       &to->wait,
       "timeout for reaching the daemon and acquiring, or forever (default 5s; 0: try once)");

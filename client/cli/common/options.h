@@ -49,6 +49,7 @@ struct LockOptions {
   std::string key;
   std::vector<std::string> more_keys;  // to be held together with it
   ModeOptions mode;
+  bool has_slots = false;  // with its permit, it takes one of as many numbered mutexes
   absl::Duration wait = absl::Seconds(5);  // may be infinite
   std::optional<absl::Duration> lease;  // nullopt: the daemon's, 30s unless its --max-lease is less
   absl::Duration max_hold;              // 0: no limit; a backup may take its time

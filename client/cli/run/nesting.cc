@@ -18,6 +18,7 @@ constexpr char kToken[] = "HOLDFAST_TOKEN=";
 constexpr char kTokens[] = "HOLDFAST_TOKENS=";
 constexpr char kKey[] = "HOLDFAST_KEY=";
 constexpr char kOwner[] = "HOLDFAST_OWNER=";
+constexpr char kSlot[] = "HOLDFAST_SLOT=";
 constexpr char kChain[] = "HOLDFAST_CHAIN=";
 
 // Empty where it is not set.
@@ -89,6 +90,12 @@ Environment EnvironmentInside(const Environment& environment,
   inside.push_back(std::move(tokens));
   inside.push_back(absl::StrCat(chain, outer.empty() ? "" : ",", outer));
   return inside;
+}
+
+void SetSlot(absl::string_view number, Environment& environment) {
+  std::erase_if(environment,
+                [](const std::string& entry) { return absl::StartsWith(entry, kSlot); });
+  environment.push_back(absl::StrCat(kSlot, number));
 }
 
 }  // namespace holdfast::cli

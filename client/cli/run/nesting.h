@@ -48,4 +48,7 @@ struct LockAround {
 // What the command is given. `locks` has at least one.
 Environment EnvironmentInside(const Environment& environment, const std::vector<LockAround>& locks);
 
+// Sets HOLDFAST_SLOT. A run without slots passes on that of an outer run.
+void SetSlot(absl::string_view number, Environment& environment);
+
 }  // namespace holdfast::cli

@@ -19,6 +19,7 @@
 #include "client/cli/process/connection_keeper.h"
 #include "client/cli/run/stop_plan.h"
 #include "client/cli/run/take_nested.h"
+#include "client/cli/run/take_slot.h"
 #include "client/lib/convert.h"
 #include "client/lib/sessionless_hold.h"
 #include "src/base/durations.h"
@@ -216,7 +217,9 @@ class LockTaker {
   // The first attempt does not wait, so that it can say for whom the second does.
   absl::StatusOr<Taken> Acquire(UnaryCalls& calls) {
     const auto take = [&](BootTime limit) {
-      return TakeInside(holder_.environment, calls, *session_, request_, options_, limit);
+      auto taken = TakeInside(holder_.environment, calls, *session_, request_, options_, limit);
+      if (!options_.has_slots || !taken.ok() || taken->grants.empty()) return taken;
+      return TakeSlot(holder_.environment, *session_, request_, taken->grants.front(), limit);
     };
     if (std::exchange(announces_wait_, false)) {
       auto tried = take(BootTime());
