@@ -58,6 +58,17 @@ def workloads():
                "metadata": {"name": name, "labels": {"holdfast": "sidecar"}}, "spec": spec}
 
 
+def test_the_cronjob_of_the_manual_is_admitted_with_a_sidecar(cluster, new_namespace, tmp_path):
+    (tmp_path / "cronjob.yaml").write_text((ROOT / "docs/jobs.md").read_text().split("```yaml\n")[1].split("```")[0])
+    components = [os.path.relpath(KUBERNETES / name, tmp_path) for name in ("sidecar", "stores/redis")]
+    (tmp_path / "kustomization.yaml").write_text(json.dumps({"resources": ["cronjob.yaml"], "components": components}))
+    namespace = new_namespace("baseline")
+    cluster.kubectl("-n", namespace, "apply", "--validate=strict", "-k", tmp_path)
+    cluster.kubectl("-n", namespace, "create", "job", "manual", "--from=cronjob/report")
+    (pod,) = cluster.pods(namespace, 1)
+    assert daemon_of(pod) and [variable["name"] for variable in pod["spec"]["containers"][0]["env"]] == ["HOLDFAST_ADDRESS"]
+
+
 def test_every_kind_of_workload_gets_the_same_sidecar(cluster, new_namespace, tmp_path):
     (tmp_path / "workloads.yaml").write_text(yaml.safe_dump_all(workloads()))
     components = [os.path.relpath(KUBERNETES / name, tmp_path) for name in ("sidecar", "stores/redis")]
