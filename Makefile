@@ -51,8 +51,8 @@ build-tests:
 test: build-tests ## the main suites: C++, simulators, conformance on every store, end-to-end on the embedded store and Redis, each library's basic cases
 	@ctest --preset main -j $(JOBS)
 	@cat build/libraries.log
-	@echo "Left out: the end-to-end tests on PostgreSQL, etcd and ZooKeeper, the libraries' other tests and their packaging,"
-	@echo "fault sequences on real servers, the failover model, and the tests of the benchmarks and of CI. To run them: make test-extended"
+	@echo "Left out: most end-to-end tests that need PostgreSQL, etcd or ZooKeeper, the libraries' other tests and their packaging,"
+	@echo "most fault sequences on real servers, the failover model, and the tests of the benchmarks and of CI. To run them: make test-extended"
 
 test-extended: build-tests ## what `make test` leaves out
 	@scripts/build dev extended_programs

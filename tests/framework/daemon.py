@@ -12,9 +12,10 @@ BIN = os.environ.get("HOLDFAST_BIN", str(ROOT / "build/bin"))
 
 
 class Daemon:
-    """`store` is a URL. With `ready`, it is started when its health says that it grants."""
+    """`store` is a URL. With `ready`, it is started when its health says that it grants, which must be `within` seconds."""
 
-    def __init__(self, store, *options, listen=None, env=None, ready=True, programs=BIN, wrapper=()):
+    def __init__(self, store, *options, listen=None, env=None, ready=True, programs=BIN, wrapper=(), within=START_TIMEOUT):
+        self._within = within
         self._wrapper = wrapper
         self.store = store
         self._programs = programs
@@ -38,7 +39,7 @@ class Daemon:
         # From now on the same address: clients come back to it.
         self._listen = list(self.addresses)
         if ready:
-            self.wait_serving()
+            self.wait_serving(self._within)
 
     def wait_serving(self, within=START_TIMEOUT):
         until(lambda: self.health() == "SERVING", within, f"{self.address} grants locks")

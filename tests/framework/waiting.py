@@ -10,6 +10,8 @@ import time
 TIMEOUT = 60
 # For a daemon's start, which must not wait for a grace period of the default length.
 START_TIMEOUT = 45
+# With default settings, the first daemon on a new Redis waits for such a grace period.
+FIRST_START_TIMEOUT = 60 + TIMEOUT
 
 _POLL = 0.005
 _never = threading.Event()

@@ -12,7 +12,7 @@ from framework import ROOT
 from framework.daemon import Daemon
 from framework.process import Program
 from framework.sentinel_group import NAME
-from framework.waiting import boot_now
+from framework.waiting import FIRST_START_TIMEOUT, boot_now
 
 SERVICE = pathlib.Path(__file__).with_name("order_service.py")
 JOBS = 5
@@ -30,9 +30,8 @@ class Orders:
     @classmethod
     def on_holdfast(cls, stack, zones, url):
         """An instance and its daemon in each zone, with default settings."""
-        daemons = [stack.enter_context(Daemon(url, env=zones.link(zone, distance).env, ready=False)) for zone, distance in enumerate(DISTANCES)]
-        for daemon in daemons:
-            daemon.wait_serving(120)  # a Redis without Holdfast's data begins with a grace period
+        daemons = [stack.enter_context(Daemon(url, env=zones.link(zone, distance).env, within=FIRST_START_TIMEOUT))
+                   for zone, distance in enumerate(DISTANCES)]
         return cls(stack, [(("holdfast", daemon.address), {}) for daemon in daemons])
 
     @classmethod

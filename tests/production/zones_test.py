@@ -6,7 +6,7 @@ import pytest
 from framework.daemon import Daemon
 from framework.stores import KEY, STORES
 from framework.unary_client import UnaryClient
-from framework.waiting import TIMEOUT, boot_now, until
+from framework.waiting import FIRST_START_TIMEOUT, TIMEOUT, boot_now, until
 
 MAX_LEASE = 60
 PAIRS = 20
@@ -17,8 +17,7 @@ DETECTION = {"sentinel": 28, "cluster": 14, "etcd": 0.8, "zookeeper": 8}
 @pytest.fixture
 def connect(stack):
     def start(store, link):
-        daemon = stack.enter_context(Daemon(store.url, env=link.env, ready=False))
-        daemon.wait_serving(MAX_LEASE + TIMEOUT)
+        daemon = stack.enter_context(Daemon(store.url, env=link.env, within=FIRST_START_TIMEOUT))
         return stack.enter_context(UnaryClient(daemon.address))
 
     return start
