@@ -66,7 +66,8 @@ def test_a_lock_that_leaves_a_direct_connection_has_a_ttl(connect, fake):
     local.direct = True
     client = only_the_first_opens(connect, local, remote)
     local.close()
-    until(lambda: remote.resumes and remote.resumes[-1].open.ttl.seconds and remote.resumes[-1].pongs, TIMEOUT, "the session has a TTL")
+    resumes = until(lambda: remote.resumes, TIMEOUT, "the session resumes")
+    assert resumes[0].open.ttl.seconds, "a daemon keeps the TTL of the first resume"
     assert client.call("check", "warm")["held"]
 
 

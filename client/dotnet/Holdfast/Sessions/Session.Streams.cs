@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 using Holdfast.Runtime;
+using Holdfast.Transport;
 using Holdfast.Wire;
 
 namespace Holdfast.Sessions;
@@ -31,6 +32,7 @@ internal sealed partial class Session
 
     /// <summary>The current stream has been opened.</summary>
     private bool Online => _selector.Current is { Opened: true };
+    private Address CurrentAddress => _settings.Addresses[_selector.Current!.Turn % _settings.Addresses.Length];
     private bool Serving => Online && !_leaving && !_silent;
     private bool FitsResume => _holds.All.Count <= CallTable.MaxResumed;
     private bool Resumable => (_terms.SurvivesBreak || _detached) && FitsResume && !_expired;
@@ -101,7 +103,7 @@ internal sealed partial class Session
     {
         _openSent = now;
         _holds.Sweep(now, _terms.OutlastsStalls);
-        var open = Terms.Request(_settings, _requestedTtl, process, resuming: Established);
+        var open = Terms.Request(_settings, TtlToRequest(), process, resuming: Established);
         open.Resume = _opened is null ? null : new SessionResume
         {
             SessionId = _opened.SessionId,
@@ -111,6 +113,12 @@ internal sealed partial class Session
         };
         return new SessionRequest { Open = open, Commands = _calls.Repeat(now) };
     }
+
+    // A daemon keeps the TTL of the first resume that it gets, which is before `opened` can tell whether the connection is direct.
+    private TimeSpan TtlToRequest() =>
+        _settings.AutomaticTtl && _requestedTtl == TimeSpan.Zero && _directAt is not null && CurrentAddress != _directAt && !CurrentAddress.IsUnix
+            ? Settings.IndirectLockTtl
+            : _requestedTtl;
 
     private SessionRequest ProbeMessage()
     {
@@ -203,7 +211,7 @@ internal sealed partial class Session
             if (++_openFailures >= _transport.Round) _giveUpAt = now + Clock.Backoff(0);
         }
         EndIfDone();
-        if (!Ended && stream.Opened && cause != Draining && cause != WrongTtl) _log.Warn($"the connection ended, resuming the session: {cause.Message}");
+        if (!Ended && stream.Opened && cause != Draining) _log.Warn($"the connection ended, resuming the session: {cause.Message}");
     }
 
     private void SwitchTo(Candidate probe)

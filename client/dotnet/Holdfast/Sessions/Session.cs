@@ -32,7 +32,7 @@ internal interface ISessionTransport : IStreams
 /// </summary>
 internal sealed partial class Session
 {
-    /// <summary>The stream was left as soon as it opened, because its connection needs another TTL.</summary>
+    /// <summary>The session ended before it sent a command, because its connection needs another TTL.</summary>
     public static readonly Error WrongTtl = Error.Unavailable("the connection changes between direct and indirect");
 
     private const int MaxUnansweredPings = 64;
@@ -46,6 +46,7 @@ internal sealed partial class Session
     private static readonly TimeSpan FailoverTime = TimeSpan.FromSeconds(1);
 
     private readonly Settings _settings;
+    private readonly TimeSpan _requestedTtl;
     private readonly Warnings _log;
     private readonly ISessionTransport _transport;
     private readonly ISessionClock _clock;
@@ -55,7 +56,7 @@ internal sealed partial class Session
     private SessionOpened? _opened; // the latest
     private SessionValidity _validity = new(default, default, default, default);
     private Terms _terms;
-    private TimeSpan _requestedTtl;
+    private Address? _directAt; // where it last had a direct connection
     private TimeSpan _lastPing, _nextTick, _validFor = Clock.Never;
     private TimeSpan _openedAt, _closingSince, _impairedAt, _closeSent, _lastServed; // on the active clock
 
@@ -195,6 +196,7 @@ internal sealed partial class Session
         _selector.OnOpened(opened.DaemonId, _clock.Active);
         _transport.Prefer(_selector.Current!.Turn);
         _terms = Terms.Granted(_settings, opened, resumed);
+        if (_terms.Direct) _directAt = CurrentAddress;
         // After a move this can be earlier than before: the new daemon ends a silent session after its TTL.
         _validity = new SessionValidity(sent, _terms.Ttl, _terms.Grace, opened.SafetyMargin.GetValueOrDefault());
         (_opened, _detached, _impaired, _lastPing) = (opened, false, false, sent);
@@ -212,20 +214,8 @@ internal sealed partial class Session
         }
         if (!_transport.Suits(_terms))
         {
-            if (!resumed)
-            {
-                Finish(WrongTtl);
-            }
-            else if (_requestedTtl == TimeSpan.Zero)
-            {
-                // This daemon cannot see the process end, and would renew its locks until their max hold.
-                _requestedTtl = Settings.IndirectLockTtl;
-                Leave(WrongTtl, sameAddress: true, now);
-            }
-            else
-            {
-                Retired = true;
-            }
+            if (resumed) Retired = true;
+            else Finish(WrongTtl);
         }
         if (_settings.Ttl == TimeSpan.Zero && !_terms.Direct) _log.NotDirect();
         _transport.WakeWriter(_selector.Current);
