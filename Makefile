@@ -84,6 +84,7 @@ test-production: ## default timers, distant stores and cut zones, in real minute
 	@scripts/install-deps build test
 	@scripts/build dev holdfastd holdfast holdfast_python_stubs
 	@$(PYTEST) -q --numprocesses=$$(($(JOBS) / 2 + 1)) tests/production -k '$(CASES)'
+	@$(if $(CASES),,tests/hosts/shops/run)
 
 test-hosts: build ## the client libraries inside real frameworks and behind proxies, or only HOSTS="fastapi celery"
 	@scripts/install-deps test proxies

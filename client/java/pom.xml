@@ -100,6 +100,7 @@
             <directory>../../tests/versions/redisson</directory>
             <directory>../../tests/clients/java</directory>
             <directory>../../tests/hosts/spring/src</directory>
+            <directory>../../tests/hosts/shops/spring/src</directory>
           </sourceDirectories>
         </configuration>
         <dependencies>

@@ -112,11 +112,12 @@ class Instance:
     """One server, in a process group with its workers."""
 
     def __init__(self, variant, name, counter, env):
+        """`variant` is the host's folder, a slash and the name of a configuration. A shop has no counter."""
         self.name = name
         with socket.create_server(("127.0.0.1", 0)) as probe:
             self._port = probe.getsockname()[1]
-        host, configuration = variant.split("/")
-        env = {**env, "PORT": str(self._port), "COUNTER_URL": f"{counter.url}/{name}", "PYTHONPATH": ""}
+        host, configuration = variant.rsplit("/", 1)
+        env = {**env, "PORT": str(self._port), "COUNTER_URL": f"{counter.url}/{name}" if counter else "", "PYTHONPATH": ""}
         self.program = Program(["setsid", HERE / host / "task", "serve", configuration], env=env)
 
     def await_ready(self, path="/ready"):
