@@ -95,7 +95,7 @@ void Acquires::BeginRound(uint64_t request, AcquireOp op, bool repeated) {
   if (repeated) attempt.votes.extra_wait = SlowestResponse(attempt.op.lease);
   attempt.parts.assign(members_.size(), Part::kOpen);
   const HoldRef& hold = attempt.op.hold;
-  coordinator_.OnAcquireBegun(hold);
+  coordinator_.OnAcquireBegun(attempt.op);
   read_repair_.Cancel(hold);
   AcquireOp asked = ForServers(attempt.op, notifications_.has_watchers());
   attempt.publishes = asked.attempt() != nullptr && !asked.attempt()->silent;
@@ -315,7 +315,7 @@ void Acquires::Lose(Attempt& attempt) {
 
 void Acquires::End(Attempt& attempt, Result result) {
   attempt.decided = true;
-  coordinator_.OnAcquireDecided(attempt.op.hold.name);
+  coordinator_.OnAcquireDecided(attempt.op, result);
   coordinator_.Answer(attempt.request, std::move(result));
 }
 

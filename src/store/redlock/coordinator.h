@@ -36,10 +36,10 @@ class Coordinator {
   // time; then the round is closed.
   virtual void WaitForRest(uint64_t id, const Votes& votes) = 0;
 
-  // Between OnAcquireBegun() and OnAcquireDecided(), other requests for the key wait, except for
-  // renewals of other owners. Proceed() starts those that may go on.
-  virtual void OnAcquireBegun(const HoldRef& hold) = 0;
-  virtual void OnAcquireDecided(const KeyName& name) = 0;
+  // Between OnAcquireBegun() and OnAcquireDecided(), some other requests for the key wait
+  // (key_backlog.h). Proceed() starts those that may go on.
+  virtual void OnAcquireBegun(const AcquireOp& op) = 0;
+  virtual void OnAcquireDecided(const AcquireOp& op, const Result& result) = 0;
   virtual void Proceed() = 0;
   // A random pause before a split vote is tried again.
   virtual absl::Duration Pause() const = 0;

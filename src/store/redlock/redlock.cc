@@ -121,26 +121,11 @@ bool Redlock::AnyUnsent() const {
                      [](const auto& member) { return member->has_unsent(); });
 }
 
-bool Redlock::KeyBacklog::MayBePassedBy(const Op& op) const {
-  const auto* renewal = std::get_if<RenewOp>(&op);
-  if (renewal == nullptr || renewal->hold.owner == owner) return false;
-  const auto concerns_hold = [&](const auto& earlier) {
-    if constexpr (requires { earlier.hold.owner; }) {
-      return earlier.hold.owner == renewal->hold.owner;
-    } else {
-      return std::is_same_v<decltype(earlier), const ForceOp&>;
-    }
-  };
-  return std::ranges::none_of(
-      waiting, [&](const StoreRequest& earlier) { return std::visit(concerns_hold, earlier.op); });
-}
-
 void Redlock::Begin(StoreRequest request) {
   const KeyName* const name = NameOf(request.op);
   const auto backlog = name == nullptr ? backlogs_.end() : backlogs_.find(*name);
-  if (backlog != backlogs_.end() && !backlog->second.MayBePassedBy(request.op)) {
-    backlog->second.waiting.push_back(std::move(request));
-    return;
+  if (backlog != backlogs_.end() && !backlog->second.Admits(request.op)) {
+    return backlog->second.Add(std::move(request));
   }
   Dispatch(std::move(request));
   Proceed();
@@ -150,15 +135,14 @@ void Redlock::Proceed() {
   while (!decided_keys_.empty()) {
     const KeyName name = std::move(decided_keys_.back());
     decided_keys_.pop_back();
-    for (auto backlog = backlogs_.find(name);
-         backlog != backlogs_.end() && !backlog->second.acquires; backlog = backlogs_.find(name)) {
-      if (backlog->second.waiting.empty()) {
-        backlogs_.erase(backlog);
+    for (auto backlog = backlogs_.find(name); backlog != backlogs_.end();
+         backlog = backlogs_.find(name)) {
+      std::optional<StoreRequest> next = backlog->second.TakeNext();
+      if (!next.has_value()) {
+        if (backlog->second.is_idle()) backlogs_.erase(backlog);
         break;
       }
-      StoreRequest next = std::move(backlog->second.waiting.front());
-      backlog->second.waiting.pop_front();
-      Dispatch(std::move(next));
+      Dispatch(*std::move(next));
     }
   }
 }
@@ -207,20 +191,18 @@ void Redlock::Dispatch(StoreRequest request) {
   }
   if (auto* release = std::get_if<ReleaseOp>(&request.op)) {
     read_repair_.Cancel(release->hold);
+    const auto backlog = backlogs_.find(release->hold.name);
+    if (backlog != backlogs_.end()) backlog->second.OnRelease(release->hold.owner);
     if (release->op_id.empty() && release->kind == ReleaseKind::kOne) release->op_id = NewOp();
   }
   broadcasts_.AskAll(std::move(request));
 }
 
-void Redlock::OnAcquireBegun(const HoldRef& hold) {
-  KeyBacklog& backlog = backlogs_[hold.name];
-  backlog.acquires = true;
-  backlog.owner = hold.owner;
-}
+void Redlock::OnAcquireBegun(const AcquireOp& op) { backlogs_[op.hold.name].OnBegun(op); }
 
-void Redlock::OnAcquireDecided(const KeyName& name) {
-  backlogs_[name].acquires = false;
-  decided_keys_.push_back(name);
+void Redlock::OnAcquireDecided(const AcquireOp& op, const Result& result) {
+  backlogs_[op.hold.name].OnDecided(op, result);
+  decided_keys_.push_back(op.hold.name);
 }
 
 void Redlock::OnMemberEvent(size_t member, StoreEvent event) {

@@ -11,7 +11,6 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <map>
 #include <memory>
 #include <optional>
@@ -23,6 +22,7 @@
 #include "src/store/alarm.h"
 #include "src/store/redlock/acquires.h"
 #include "src/store/redlock/broadcasts.h"
+#include "src/store/redlock/key_backlog.h"
 #include "src/store/redlock/listings.h"
 #include "src/store/redlock/membership.h"
 #include "src/store/redlock/quorum_directory.h"
@@ -48,15 +48,6 @@ class Redlock final : public Store, private Member::Owner, private Coordinator {
   void Stop() override;
 
  private:
-  // The requests that wait behind an undecided acquire of the same key.
-  struct KeyBacklog {
-    bool acquires = true;  // the acquire is still undecided
-    SharedText owner;      // of that acquire
-    std::deque<StoreRequest> waiting;
-
-    bool MayBePassedBy(const Op& op) const;
-  };
-
   void Begin(StoreRequest request);
   void Dispatch(StoreRequest request);
 
@@ -76,8 +67,8 @@ class Redlock final : public Store, private Member::Owner, private Coordinator {
   uint64_t NewId() override { return next_id_++; }
   std::string NewOp() override;
   void WaitForRest(uint64_t id, const Votes& votes) override;
-  void OnAcquireBegun(const HoldRef& hold) override;
-  void OnAcquireDecided(const KeyName& name) override;
+  void OnAcquireBegun(const AcquireOp& op) override;
+  void OnAcquireDecided(const AcquireOp& op, const Result& result) override;
   void Proceed() override;
   absl::Duration Pause() const override;
 
@@ -105,7 +96,7 @@ class Redlock final : public Store, private Member::Owner, private Coordinator {
   const std::string op_prefix_;
   uint64_t next_id_ = 1;
   std::vector<StoreRequest> queue_;
-  absl::flat_hash_map<KeyName, KeyBacklog> backlogs_;
+  absl::flat_hash_map<KeyName, KeyBacklog> backlogs_;  // of keys with an undecided acquire
   std::vector<KeyName> decided_keys_;
   // The ids of undecided rounds, by the time at which they stop waiting for slow servers.
   std::multimap<BootTime, uint64_t> round_timeouts_;

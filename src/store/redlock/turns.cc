@@ -17,7 +17,7 @@ void RetryWithin(absl::Duration pause, Busy* busy) {
   busy->handed_to.clear();  // the engine would take `free_in` for the end of the reservation
 }
 
-// Only a key's first waiter sends an Acquire.
+// Only a key's first waiter sends an Acquire, and readers that go with it.
 bool IsOfFirstWaiter(const AcquireOp& op) {
   return op.is<operation::Acquire>() && Enqueues(op.attempt()->queue);
 }
