@@ -147,14 +147,20 @@ void RequestRunner::Run(KeyEntry& entry) {
     ReturnToWaiting(entry);
   }
   if (!entry.running.empty() || entry.waiting.empty()) return;
-  int64_t acquires = 0;
-  while (!entry.waiting.empty() && entry.running.size() < kMaxBatchSize) {
+  int64_t tokens = 0;
+  bool has_token = false;  // one is counted for the attempts since the last other request
+  while (!entry.waiting.empty()) {
     QueuedRequest& next = entry.waiting.front();
-    // An acquire that follows a release must be in the same batch.
-    const bool may_acquire = next.followed || std::holds_alternative<AcquireOp>(next.request.op);
-    if (may_acquire && acquires == kTokensPerWrite) break;
+    // An acquire that follows a release must be in the same batch, so the release counts for it.
     const bool follows = !entry.running.empty() && entry.running.back().followed;
-    acquires += may_acquire && !follows ? 1 : 0;
+    const auto* const acquire = std::get_if<AcquireOp>(&next.request.op);
+    const bool may_begin = acquire != nullptr && acquire->is<operation::Acquire>();
+    // Of several mutexes or readers in a row, at most one begins an ownership.
+    const bool needs_token =
+        next.followed || (may_begin && !follows && (acquire->mode == Mode::kPermit || !has_token));
+    if (!follows && entry.running.size() >= kMaxBatchSize) break;
+    if (needs_token && tokens++ == kTokensPerWrite) break;
+    has_token = may_begin || (has_token && acquire != nullptr && acquire->attempt() != nullptr);
     entry.running.push_back(std::move(next));
     entry.waiting.pop_front();
     if (entry.one_by_one) break;
