@@ -251,7 +251,8 @@ void Node::DispatchAcquire(StoreRequest&& request) {
     // A quorum of other servers may have the grant published before this one has responded.
     if (attempt->silent) publisher_.NoteKey(op.hold.name, /*maybe_watched=*/true);
     heartbeat_.NoteDaemon(attempt->place.daemon);
-    if (Enqueues(attempt->queue)) heartbeat_.NoteWaiter(layout_.SlotOf(op.hold.name));
+    // A first attempt makes an entry only if it is refused (OnApplied).
+    if (Dequeues(attempt->queue)) heartbeat_.NoteWaiter(layout_.SlotOf(op.hold.name));
   }
   batcher_.Add(Script::kApply, std::move(request));
 }

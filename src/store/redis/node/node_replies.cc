@@ -23,6 +23,11 @@ bool IsOutOfMemory(const Result& result) {
   return failure != nullptr && failure->kind == StoreFailureKind::kOutOfMemory;
 }
 
+bool HasEnteredQueue(const AcquireOp& op, const Result& result) {
+  return (std::holds_alternative<Busy>(result) || std::holds_alternative<InGrace>(result)) &&
+         op.attempt() != nullptr && Enqueues(op.attempt()->queue);
+}
+
 }  // namespace
 
 Pipeline::Verdict Node::OnResponse(std::unique_ptr<Command> command, const redisReply& reply) {
@@ -148,6 +153,8 @@ Pipeline::Verdict Node::OnApplied(std::unique_ptr<Command> command, const redisR
       host_.NoteGrace(grace->remaining, "another daemon or an earlier request started it");
     }
     if (const StoreFailure* failure = WrongServer(result)) wrong_server = failure->message;
+    if (acquire != nullptr && HasEnteredQueue(*acquire, result))
+      heartbeat_.NoteWaiter(command->slot);
     if (acquire != nullptr) batcher_.Learn(acquire->hold.name, result);
     if (acquire != nullptr && outcome.watched)
       publisher_.NoteKey(acquire->hold.name, outcome.keys_watched);
