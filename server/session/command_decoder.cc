@@ -115,6 +115,7 @@ void CommandDecoder::Bind(engine::Command& command) const {
     // With a derived owner, any daemon finds the grant again if its reply was lost.
     if (secret_ != nullptr && acquire->owner.empty() && !acquire->command_id.empty()) {
       acquire->owner = secret_->OwnerOf(acquire->command_id);
+      if constexpr (requires { acquire->owner_is_derived; }) acquire->owner_is_derived = true;
     }
   };
   bind(std::get_if<engine::Acquire>(&command));

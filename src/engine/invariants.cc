@@ -70,15 +70,25 @@ Fault CheckHolds(const Parts& parts) {
   return std::nullopt;
 }
 
+// Whether an earlier request of its owner is in flight, other than the release of its handoff.
+bool FollowsOwnRequest(const RequestList& requests, RequestIt at) {
+  RequestIt end = at;
+  if (at->is_attempt(AttemptKind::kTry) && at != requests.begin() && IsRelease(*std::prev(at))) {
+    --end;
+  }
+  return std::any_of(requests.begin(), end, [&](const KeyRequest& other) {
+    return other.in_flight() && !other.ref.owner.empty() && other.ref.owner == at->ref.owner;
+  });
+}
+
 Fault CheckRequests(const Key& key) {
   const RequestList& requests = key.requests().list;
-  const auto in_flight =
-      std::count_if(requests.begin(), requests.end(),
-                    [](const KeyRequest& request) { return request.in_flight(); });
-  const bool hands_over = in_flight == 2 && requests.front().attempt() == nullptr &&
-                          std::next(requests.begin())->is_attempt(AttemptKind::kTry);
-  if (in_flight > 1 && !hands_over) return "two requests of one key in flight";
+  const auto in_flight = std::ranges::count_if(requests, &KeyRequest::in_flight);
+  if (in_flight != key.requests().in_flight) return "the requests in flight are miscounted";
   for (RequestIt at = requests.begin(); at != requests.end(); ++at) {
+    if (at->in_flight() && FollowsOwnRequest(requests, at)) {
+      return "two requests of one owner in flight";
+    }
     const Waiter* waiter = at->attempt() == nullptr ? nullptr : at->attempt()->waiter;
     if (waiter == nullptr) continue;
     const auto& own = waiter->requests;

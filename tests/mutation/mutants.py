@@ -86,6 +86,10 @@ MUTANTS = [
     ("redlock-lost-vote-dequeues", TURNS, "turns.cc", "yields ? QueueAction::kDequeue", "yields || true ? QueueAction::kDequeue"),
     ("redlock-dead-daemon-stays", TURNS, "turns.cc", "member->Ask(op, [](const Result&) {});", "(void)member;"),
     ("sessionless-handoffs-starve", ("sim", "Search.RedlockTurns"), "shared_queue.cc", "sessionless && !known.saw_grant", "false"),
+    ("owner-has-two-in-flight", SIM, "pipelining.cc", "may_go = !flight.has_owner &&", "may_go = true &&"),
+    ("refusal-answers-later-try", SIM, "pipelining.cc", "waiter.began < refusal.sent", "BootTime() < refusal.sent"),
+    ("refusal-answers-reentry", SIM, "pipelining.cc", "return waiter.holds_nothing && ", "return "),
+    ("overtaking-grant-stays", SIM, "grants.cc", "is_new && HasOvertaken(", "false && is_new && HasOvertaken("),
     ("grant-in-grace", SIM, "lock_table_acquire.cc", "if (now < grace_until_) return InGrace", "if (false) return InGrace"),
     # The rules for choosing a daemon.
     ("stays-without-store", OUTAGES, "session_machine.cc", "return stream_.impaired && state_ !=", "return false && state_ !="),

@@ -116,9 +116,12 @@ void Client::ActSteadily(const KeyName& key) {
   const auto hold = std::ranges::find(holds_, key, &Hold::name);
   if (hold == holds_.end()) {
     const bool has_room = has_session_ || (holds_.empty() && requests_.empty());
-    if (has_room && world_.Chance(0.3)) Acquire(key, nullptr);
+    if (!has_room || !world_.Chance(0.3)) return;
+    for (int64_t i = has_session_ ? workload_.burst : 1; i > 0; --i) Acquire(key, nullptr);
   } else if (world_.now() >= hold->work_until) {
-    Release(*hold);
+    for (size_t i = holds_.size(); i-- > 0;) {
+      if (holds_[i].name == key) Release(holds_[i]);
+    }
   } else if (!has_session_) {
     if (world_.Chance(0.3)) Renew(*hold);
   } else if (hold->count == 1 && world_.Chance(0.05)) {
@@ -150,13 +153,15 @@ void Client::ActErratically() {
 
 template <typename Target>
 void Client::DrawMode(Target& target) {
-  if (!workload_.erratic)
+  const bool is_usual = workload_.usual_mode.has_value() && world_.Chance(0.9);
+  if (!is_usual && !workload_.erratic)
     return target.set_mode(world_.Chance(0.2) ? v1::MODE_SHARED : v1::MODE_EXCLUSIVE);
-  if (!workload_.all_modes || world_.Chance(0.3)) return;
+  if (!is_usual && (!workload_.all_modes || world_.Chance(0.3))) return;
   const LockMode& drawn =
-      kLockModes[static_cast<size_t>(world_.Between(1, std::ssize(kLockModes) - 1))];
+      is_usual ? RulesOf(*workload_.usual_mode)
+               : kLockModes[static_cast<size_t>(world_.Between(1, std::ssize(kLockModes) - 1))];
   target.set_mode(static_cast<v1::Mode>(drawn.mode));
-  if (drawn.limited) target.set_limit(world_.Chance(0.95) ? 2 : 3);
+  if (drawn.limited) target.set_limit(!workload_.erratic || world_.Chance(0.95) ? 2 : 3);
 }
 
 template <typename Terms>
@@ -175,14 +180,16 @@ void Client::DrawTerms(Terms& acquire) {
                                                       : leases(1000, 1000);
   const bool has_feed = has_session_ && workload_.revocable && world_.Chance(0.15);
   if (!workload_.erratic) {
-    acquire.set_owner(absl::StrCat("the-owner-of-", name_, ".", last_id_));
+    const bool has_owner = !has_session_ || workload_.burst == 1 || world_.Chance(0.5);
+    if (has_owner) acquire.set_owner(absl::StrCat("the-owner-of-", name_, ".", last_id_));
     if (has_feed) *acquire.mutable_feed() = ToMessage(kSteadyFeed);
     return;
   }
   // A re-entry can add these to a hold, even one that is given up.
   if (has_feed) checker_.AllowLosses(LossReason::kFeedMissed);
   if (acquire.max_hold().ByteSizeLong() > 0) checker_.AllowLosses(LossReason::kMaxHold);
-  acquire.set_owner(world_.OneOf(owners_));
+  const bool is_buyer = workload_.usual_mode.has_value() && world_.Chance(0.7);
+  acquire.set_owner(is_buyer ? "" : world_.OneOf(owners_));
   if (has_feed) *acquire.mutable_feed() = ToMessage(world_.OneOf(workload_.leases));
   if (workload_.fifo && world_.Chance(0.7)) acquire.set_ordering(v1::ORDERING_FIFO);
   if (world_.Chance(0.05)) acquire.set_reentry(v1::REENTRY_REFUSE);
@@ -200,6 +207,7 @@ void Client::Acquire(const KeyName& key, const Hold* reentered) {
   if (reentered != nullptr) acquire.set_owner(reentered->owner);
   if (reentered != nullptr && !workload_.erratic) {
     acquire.set_mode(static_cast<v1::Mode>(reentered->mode));
+    acquire.set_limit(reentered->limit);
     *acquire.mutable_lease() = ToMessage(reentered->lease);
     *acquire.mutable_feed() = ToMessage(reentered->feed);
     *acquire.mutable_max_hold() = ToMessage(absl::ZeroDuration());

@@ -23,11 +23,15 @@ struct Workload {
   Nanos gap = 225 * kMillisecond;  // between two acts of a client, on average
   Nanos longest_wait = 3 * kSecond;
   Nanos longest_work = 0;  // under one lock
-  // A client that is not erratic has at most one hold or command for each key, under an owner of
-  // its own, and always sends its progress heartbeats and acknowledges losses.
+  // A client that is not erratic has one burst of holds or commands for each key, each under an
+  // owner of its own, and always sends its progress heartbeats and acknowledges losses.
   bool erratic = false;
   bool revocable = true;  // some holds have a progress heartbeat or a short max hold
   bool retries_with_other_terms = false;  // of sessionless acquires
+  // Most acquires have this mode, and many no owner.
+  std::optional<Mode> usual_mode;
+  // A steady client with a session sends so many acquires of a key at once, and so their releases.
+  int64_t burst = 1;
   // For erratic clients:
   bool all_modes = false;
   bool fifo = false;

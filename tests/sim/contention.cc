@@ -71,6 +71,11 @@ void Contention::DrawWorkload() {
   workload.all_modes = world_.Chance(0.6);
   workload.fifo = world_.Chance(0.5);
   workload.link_delay = 8 * kMillisecond;
+  if (s_.seed % 6 == 0) {  // a flash sale, in which many requests can travel together
+    workload.keys = 1;
+    workload.gap = 4 * kMillisecond * unit_;
+    workload.usual_mode = world_.OneOf<Mode>({Mode::kExclusive, Mode::kShared, Mode::kPermit});
+  }
   if (world_.Chance(0.2)) {
     // The safety margin covers such clocks only if the wait is short beside the lease.
     workload.drift = s_.options.drift = 0.008;

@@ -185,7 +185,11 @@ void Daemon::SetPolicy(std::shared_ptr<const engine::AccessPolicy> policy) {
 void Daemon::Handle(engine::Command command) {
   WithHead(command, [this](const auto& body) {
     Awaited awaited{world_.now()};
-    if constexpr (requires { body.wait; }) awaited.wait = ToNanos(body.wait);
+    if constexpr (requires { body.wait; }) {
+      // A repeat shares the response of a copy in progress, and a try waits for the store.
+      if (body.wait == absl::ZeroDuration()) tries_.insert(std::string(body.command_id.view()));
+      if (!tries_.contains(std::string(body.command_id.view()))) awaited.wait = ToNanos(body.wait);
+    }
     awaited_[{body.head.reply_to.channel, body.head.reply_to.request_id}] = awaited;
   });
   if (const auto* open = std::get_if<engine::OpenSession>(&command)) {
@@ -199,6 +203,8 @@ void Daemon::Handle(engine::Command command) {
       channel.lifetime = ToNanos(std::max(ttl, open->reconnect_grace));
     }
     NoteAlive(channel);
+  } else if (const auto* acquire = std::get_if<engine::Acquire>(&command)) {
+    queue_checks_.OnAcquire(*acquire, channels_.at(acquire->head.reply_to.channel - 1).resumes);
   } else if (const auto* all = std::get_if<engine::AcquireAll>(&command)) {
     has_resumed_multi_key_ |= channels_.at(all->head.reply_to.channel - 1).resumes;
   } else if (const auto* ping = std::get_if<engine::Ping>(&command)) {
@@ -207,6 +213,7 @@ void Daemon::Handle(engine::Command command) {
     // A reconnect grace counts from the break.
     const Channel& channel = channels_.at(closed->channel - 1);
     if (channel.has_grace) NoteAlive(channel);
+    queue_checks_.OnChannelClosed(closed->channel);
   }
   engine_.Handle(std::move(command), process_.Now());
 }
@@ -226,6 +233,7 @@ void Daemon::OnStoreReply(StoreReply reply) {
       checker_.OnRenewed(hold_id, sent_at + ToNanos(renewed->lease_remaining));
     world_.Note("  ", name_, " result ", reply.result.index(), " for ", hold_id);
   }
+  queue_checks_.OnReply(reply);
   engine_.OnStoreReply(std::move(reply), process_.Now());
 }
 
@@ -269,6 +277,7 @@ void Daemon::Submit(StoreRequest request) {
       checker_.Fail(hold.hold_id, " is renewed for a client that has been silent for its TTL");
     }
   }
+  queue_checks_.OnRequest(request);
   store_->Submit(std::move(request));
 }
 
@@ -279,6 +288,7 @@ void Daemon::Deliver(engine::Event& event) {
   world_.Mix(event.channel << 8 | event.body.index());
   if (options_.promises != nullptr) options_.promises->OnEvent(event);
   CheckResponse(event);
+  queue_checks_.OnEvent(event);
   Channel& channel = channels_.at(event.channel - 1);
   if (const auto* opened = std::get_if<engine::SessionOpened>(&event.body)) {
     channel.session = opened->session_id;

@@ -20,6 +20,7 @@
 #include "src/engine/engine.h"
 #include "tests/sim/checker.h"
 #include "tests/sim/promises.h"
+#include "tests/sim/queue_checks.h"
 
 namespace holdfast::sim {
 
@@ -147,6 +148,7 @@ class Daemon final : private StoreListener {
   Process process_;
   SeededIds ids_;
   engine::Engine engine_;
+  QueueChecks queue_checks_{&checker_, /*checks_order=*/options_.promises != nullptr};
   const std::unique_ptr<Store> store_;
   const std::unique_ptr<Alarm> alarm_;
   std::deque<Channel> channels_;  // channel 1 is the first
@@ -154,7 +156,8 @@ class Daemon final : private StoreListener {
   Nanos exit_delay_ = 0;
 
   std::map<std::pair<uint64_t, uint64_t>, Awaited> awaited_;  // by channel and request id
-  std::map<std::string, Nanos> renewable_until_;              // by session
+  std::set<std::string> tries_;  // the command ids that have arrived without a wait
+  std::map<std::string, Nanos> renewable_until_;  // by session
   std::map<uint64_t, std::pair<std::string, Nanos>>
       requests_;  // their holds, and when they were sent
   std::set<std::string> released_;

@@ -62,14 +62,23 @@ void Moves::SetUp() {
   } else {
     workload.leases = {absl::Seconds(3), absl::Seconds(4)};
   }
+  const bool is_redlock = s_.seed % 4 == 0;
+  if (s_.seed % 5 == 0) {  // a key's requests travel together
+    workload.keys = 1;
+    workload.burst = 4;
+    workload.longest_wait = 500 * kMillisecond;
+    workload.longest_work = 500 * kMillisecond;
+    workload.usual_mode = world_.OneOf<Mode>(
+        {Mode::kExclusive, Mode::kShared, is_redlock ? Mode::kShared : Mode::kPermit});
+  }
   s_.checker.set_strict(!is_chaos_);
   engine::EngineOptions& options = s_.options.engine;
   options.max_lease = options.default_lease = workload.leases.back();
   options.drain_linger = absl::Seconds(1);
   options.default_fifo = world_.Chance(0.3);
   if (s_.seed % 3 == 0) options.policy = std::make_shared<SimPolicy>();
-  s_.options.tiny_window = true;
-  if (s_.seed % 4 == 0) {
+  s_.options.tiny_window = workload.burst == 1;
+  if (is_redlock) {
     s_.UseBackend(MakeRedlockBackend(&world_, options.max_lease));
   } else if (s_.seed % 4 == 1) {
     s_.UseBackend(MakeVersionedBackend(&world_));

@@ -88,11 +88,12 @@ void Explore(Search search, uint64_t percent, const std::vector<std::string_view
 }
 
 void ExploreMoves(Search search, std::vector<std::string_view> events) {
-  events.insert(events.end(), {"grants", "re-entries", "holds kept by a resume",
-                               "abandoned resumes", "revocations reported", "max holds reached",
-                               "other losses", "drains", "daemon kills", "daemon freezes",
-                               "losses of data", "partitions from the store", "sessionless retries",
-                               "renewals", "policy reloads", "losses reported by daemons"});
+  events.insert(events.end(),
+                {"grants", "re-entries", "holds kept by a resume", "abandoned resumes",
+                 "revocations reported", "max holds reached", "other losses", "drains",
+                 "daemon kills", "daemon freezes", "losses of data", "partitions from the store",
+                 "sessionless retries", "renewals", "policy reloads", "losses reported by daemons",
+                 "attempts that travel together"});
   Explore(search, 25, events);
 }
 
@@ -106,7 +107,8 @@ TEST(Search, Contention) {
       "holds of sessions that were closed", "sessions closed", "policy reloads", "denials",
       "quotas reached", "limits reached", "sessionless retries", "commands repeated on one stream",
       "daemon kills", "daemon freezes", "client freezes", "losses of data", "reclaims",
-      "requests that the store refused"});
+      "requests that the store refused", "attempts that travel together",
+      "tries that share a refusal"});
   // clang-format on
 }
 

@@ -145,6 +145,8 @@ struct AcquireFields : HoldTerms {
 struct Acquire : AcquireFields {
   KeyName name;
   absl::Duration waited_before = {};  // on earlier streams; it counts for the queue position
+  // The request named no owner, and the server has derived one from its session and `command_id`.
+  bool owner_is_derived = false;
 
   // When the wait began, on this stream or an earlier one.
   BootTime came() const { return head.received - waited_before; }

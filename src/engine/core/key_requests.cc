@@ -49,9 +49,21 @@ RequestList::iterator ToMutable(RequestList& list, RequestIt at) { return list.e
 // The position behind all requests that are in flight or may have been applied. A later request
 // must not change what their responses mean.
 RequestIt FirstUnsent(const RequestList& list) {
-  return std::find_if(list.begin(), list.end(), [](const KeyRequest& other) {
-    return !other.in_flight() && !other.maybe_applied;
-  });
+  RequestIt behind = list.begin();
+  for (RequestIt at = list.begin(); at != list.end() && at->sent != BootTime(); ++at) {
+    if (at->in_flight() || at->maybe_applied) behind = std::next(at);
+  }
+  return behind;
+}
+
+// Where a release of the owner goes.
+RequestIt BehindEarlierReleases(const RequestList& list, const SharedText& owner) {
+  return std::find_if(list.rbegin(), list.rend(),
+                      [&](const KeyRequest& other) {
+                        return other.in_flight() || other.maybe_applied || IsRelease(other) ||
+                               other.ref.owner == owner;
+                      })
+      .base();
 }
 
 }  // namespace
@@ -86,30 +98,25 @@ void KeyRequests::RaisePriority(Waiter& waiter) {
   }
 }
 
-bool KeyRequests::HasNext(Key& key) {
-  const RequestQueue& requests = key.requests();
-  if (requests.list.empty() && !requests.low_priority.empty()) {
-    Move(key, requests.low_priority.begin(), requests.list.end());
-  }
-  return !requests.list.empty();
-}
-
-void KeyRequests::PutSecond(Waiter& waiter, RequestIt queued) {
+RequestIt KeyRequests::PutBehind(RequestIt release, Waiter& waiter,
+                                 std::optional<RequestIt> queued) {
   Key& key = *waiter.key;
-  const RequestIt second = std::next(key.requests().list.begin());
-  if (queued == key.requests().list.end()) {
-    const RequestList::iterator added = Insert(key, second);
+  const RequestIt behind = std::next(release);
+  if (!queued.has_value()) {
+    const RequestList::iterator added = Insert(key, behind);
     MakeAttempt(*added, env_, waiter, AttemptKind::kTry);
     waiter.requests.push_back(added);
-  } else if (queued != second) {
-    Move(key, queued, second);
+  } else if (*queued != behind) {
+    Move(key, *queued, behind);
   }
+  return std::next(release);
 }
 
 void KeyRequests::AddRelease(Key& key, const Hold* hold, HoldRef&& ref, ReleaseOne&& release,
                              SharedText&& op_id) {
   const LocalId logged = release.log_key.empty() ? 0 : release.id;
-  const RequestList::iterator added = Insert(key, key.mutable_requests().list.end());
+  const RequestList::iterator added =
+      Insert(key, BehindEarlierReleases(key.mutable_requests().list, ref.owner));
   KeyRequest& request = *added;
   request.what = std::move(release);
   request.ref = std::move(ref);
@@ -122,7 +129,7 @@ void KeyRequests::AddRelease(Key& key, const Hold* hold, HoldRef&& ref, ReleaseO
 }
 
 void KeyRequests::AddForgottenUndo(Key& key, const KeyRequest& undo, LocalId hold) {
-  KeyRequest& request = *Insert(key, key.mutable_requests().list.begin());
+  KeyRequest& request = *Insert(key, FirstUnsent(key.mutable_requests().list));
   request.what.emplace<ReleaseOne>().owed = true;
   request.ref = undo.ref;
   request.op_id = env_.NewOpId();
@@ -131,7 +138,7 @@ void KeyRequests::AddForgottenUndo(Key& key, const KeyRequest& undo, LocalId hol
 }
 
 void KeyRequests::AddCleanup(Key& key, HoldRef ref) {
-  KeyRequest& request = *Insert(key, key.mutable_requests().list.end());
+  KeyRequest& request = *Insert(key, BehindEarlierReleases(key.mutable_requests().list, ref.owner));
   request.what = Cleanup{};
   request.ref = std::move(ref);
 
@@ -181,7 +188,10 @@ void KeyRequests::DropOrUndo(Key& key, RequestIt at) {
 }
 
 void KeyRequests::NoteSent(Key& key, RequestIt at, uint64_t id, uint64_t epoch) {
-  KeyRequest& request = *ToMutable(key.mutable_requests().list, at);
+  RequestQueue& queue = key.mutable_requests();
+  if (at->is_low_priority) Move(key, at, queue.list.end());
+  ++queue.in_flight;
+  KeyRequest& request = *ToMutable(queue.list, at);
   request.id = id;
   request.sent = env_.now;
   request.sent_epoch = epoch;
@@ -189,6 +199,7 @@ void KeyRequests::NoteSent(Key& key, RequestIt at, uint64_t id, uint64_t epoch) 
 
 void KeyRequests::Repeat(Key& key, RequestIt at) {
   ToMutable(key.mutable_requests().list, at)->id = 0;
+  --key.mutable_requests().in_flight;
   agenda_.NoteChange(key);
 }
 
@@ -200,12 +211,11 @@ RequestList KeyRequests::TakeCompleted(Key& key, RequestIt at) {
   RequestQueue& queue = key.mutable_requests();
   queue.last_failure.reset();
   queue.refusals = 0;
+  --queue.in_flight;
   Unlink(at);
   RequestList completed;
   completed.splice(completed.end(), queue.list, at);
-  KeyRequest& request = completed.front();
-  request.id = 0;
-  const ReleaseOne* const release = request.release();
+  const ReleaseOne* const release = completed.front().release();
   if (release != nullptr && !release->log_key.empty()) releases_.erase(release->id);
   agenda_.NoteChange(key);
   return completed;
@@ -235,9 +245,11 @@ Callers* KeyRequests::CallersOfRelease(LocalId release) {
 
 void KeyRequests::NoteFailure(Key& key, RequestIt at, const StoreFailure& failure) {
   RequestQueue& queue = key.mutable_requests();
+  // Requests that fail together count once.
+  if (failure.kind != StoreFailureKind::kUnreachable && !queue.blocked) ++queue.refusals;
   queue.blocked = true;
   queue.last_failure = std::make_unique<const StoreFailure>(failure);
-  if (failure.kind != StoreFailureKind::kUnreachable) ++queue.refusals;
+  --queue.in_flight;
   KeyRequest& request = *ToMutable(key.mutable_requests().list, at);
   request.id = 0;
   const AcquireAttempt* const attempt = request.attempt();

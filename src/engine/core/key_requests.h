@@ -4,14 +4,16 @@
 // happens to a request that fails or whose caller has gone. waiting/scheduler.h decides when they
 // are sent.
 //
-// An attempt is a request to acquire the key for a waiter. It is a try if the waiter is first in
-// the wait queue, and otherwise a probe, which succeeds only as a re-entry. A replay is an attempt
-// that only reads an earlier grant. An undo reverts a grant that its caller never got, and a
-// cleanup is a release that no client asked for.
+// An attempt is a request to acquire the key for a waiter. It is a try if the waiter is at the
+// front of the wait queue, and otherwise a probe, which succeeds only as a re-entry. A replay is an
+// attempt that only reads an earlier grant. An undo reverts a grant that its caller never got, and
+// a cleanup is a release that no client asked for.
 //
-// Between two calls, only the first request of a key may be in flight. If that is a release, the
-// attempt behind it may be in flight too. An attempt and its waiter point to each other.
+// Between two calls, the requests that have been sent are at the front of a key's list. An attempt
+// and its waiter point to each other.
 #pragma once
+
+#include <optional>
 
 #include "src/base/large_map.h"
 #include "src/base/store_types.h"
@@ -35,27 +37,25 @@ class KeyRequests {
   // ---- Adding requests. They go to the end of the queue unless stated otherwise.
 
   void AddAttempt(Waiter& waiter, AttemptKind kind);
-  // `hold` is null for a sessionless lock.
+  // These two pass other owners' attempts that have not been sent, and queue upkeep. `hold` is null
+  // for a sessionless lock.
   void AddRelease(Key& key, const Hold* hold, HoldRef&& ref, ReleaseOne&& release,
                   SharedText&& op_id);
   void AddCleanup(Key& key, HoldRef ref);
   // Reverts the grant of `op_id`, if there was one, before any request that has not been sent.
   // `hold` is the record that counts the grant, or null.
   void AddUndo(Key& key, HoldRef ref, SharedText op_id, const Hold* hold, bool granted);
-  // Replaces an undo whose op the store no longer remembers by a release of one count, at the
-  // front.
+  // Replaces an undo whose op the store no longer remembers by a release of one count, also
+  // before any request that has not been sent.
   void AddForgottenUndo(Key& key, const KeyRequest& undo, LocalId hold);
   // Leaves the store's wait queue, or passes on a key that another daemon has not claimed.
   void AddPassOn(Key& key, Place place, PassOnOp::Kind kind);
 
   // ---- Their order
 
-  // Whether the key has a request. If only low-priority ones (probes) are left, it moves one of
-  // them to the queue.
-  bool HasNext(Key& key);
-  // Puts a try of the waiter right behind the first request, for a handoff. It is the `queued` one,
-  // or a new one if `queued` is the end of the list.
-  void PutSecond(Waiter& waiter, RequestIt queued);
+  // Puts a try of the waiter right behind the release, for a handoff, and returns it. It is the
+  // `queued` one, or else a new one.
+  RequestIt PutBehind(RequestIt release, Waiter& waiter, std::optional<RequestIt> queued);
   // Promotes the waiter's probes, so that they go before its owner's next release.
   void RaisePriority(Waiter& waiter);
 
@@ -63,6 +63,7 @@ class KeyRequests {
 
   // Stores an attempt as it is about to be sent.
   void SetAttempt(Key& key, RequestIt at, const AcquireAttempt& as_sent);
+  // A low-priority request moves to the end of the list.
   void NoteSent(Key& key, RequestIt at, uint64_t id, uint64_t epoch);
   // The request has had no effect, and is to be sent again at once.
   void Repeat(Key& key, RequestIt at);
@@ -78,7 +79,7 @@ class KeyRequests {
 
   // ---- Failures of the store
 
-  // Blocks the key. The request stays first, to be repeated.
+  // Blocks the key. The request keeps its position, to be repeated.
   void NoteFailure(Key& key, RequestIt at, const StoreFailure& failure);
   static void Unblock(Key& key);
   // Undoes an attempt that may have been applied, and queues a new one.

@@ -34,7 +34,7 @@ std::unique_ptr<Waiter> WaiterFor(const AcquireSet& set, size_t member, BootTime
   waiter->session = set.session;
   waiter->of_set = true;
   waiter->set_holds_some = some;
-  waiter->owner_is_new = set.owner_is_new;
+  waiter->owner_is_new = waiter->holds_nothing = set.owner_is_new;
   waiter->replay_only = set.replay_only;
   waiter->known_forgotten = set.known_forgotten;
   if (!set.replayed_holds.empty()) waiter->replayed_hold = set.replayed_holds[asked];

@@ -34,12 +34,13 @@ struct KeyAgenda {
 // The key's pending requests to the store, in the order in which they are sent.
 struct RequestQueue {
   RequestList list;
-  // Probes, by which waiters behind the first ask whether they can re-enter. There may be very
-  // many, so they wait until `list` is empty.
+  // The first attempts of waiters behind the first. There may be very many, so they wait until all
+  // of `list` is in flight.
   RequestList low_priority;
+  uint32_t in_flight = 0;                            // of `list`
   std::unique_ptr<const StoreFailure> last_failure;  // null: the last request succeeded
   uint32_t refusals = 0;                             // in a row, for the backoff
-  // The first request failed, and waits for its retry or for StoreEvent::kUp.
+  // A request failed, and waits for its retry or for StoreEvent::kUp.
   bool blocked = false;
 
   bool empty() const { return list.empty() && low_priority.empty(); }
@@ -73,13 +74,24 @@ struct Reservation {
   BootTime timer_at = BootTime::Infinite();
 };
 
-// When the first waiter tries again.
+// An attempt that the store has answered with Busy.
+struct StoreRefusal {
+  BootTime sent;
+  Mode mode = Mode::kExclusive;
+  bool fifo = false;
+  bool of_try = false;  // otherwise of a probe
+  uint32_t limit = 0;
+};
+
+// When waiters try again.
 struct KeySchedule {
   bool again = false;    // the key may have become free while a try was in flight
+  bool no_room = false;  // the last try showed that the first waiter has to wait
   uint32_t skipped = 0;  // requests that needed no sending, since the key's timer last fired
   BootTime retry_at = BootTime::Infinite();
   BootTime timer_at = BootTime::Infinite();
   uint64_t subscribed_on = 0;  // the Environment::store_connection of its subscription
+  StoreRefusal refusal;        // the latest one, for the try-acquires that it answers too
 };
 
 // The deadlock detector's request for the key's holders.

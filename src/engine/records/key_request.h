@@ -2,9 +2,10 @@
 //
 // A pending request to the store that changes who holds a key or waits for it.
 //
-// A key's requests are sent one at a time, except for the release and the attempt of a handoff, so
-// that a request whose response was lost is repeated or undone before anything else happens to the
-// key. core/key_requests.h keeps the queue.
+// One owner's requests for a key are sent one at a time, except for the release and the attempt of
+// a handoff. So a request whose response was lost is repeated or undone before anything else
+// happens to its hold. core/key_requests.h keeps the queue, and waiting/pipelining.h says which
+// requests travel together.
 #pragma once
 
 #include <list>
@@ -21,7 +22,7 @@ namespace holdfast::engine {
 struct Waiter;
 
 enum class AttemptKind {
-  kTry,     // the first waiter tries to acquire the key
+  kTry,     // a waiter at the front of the queue tries to acquire the key
   kProbe,   // a later waiter asks whether its owner holds the key, and re-enters it if so
   kReplay,  // a retry reads the grant of a command that has run before
 };
@@ -32,6 +33,8 @@ struct AcquireAttempt {
   Waiter* waiter = nullptr;  // null: the waiter has gone since
   Place place = {};          // its entry in the store's wait queue, as sent
   QueueAction queue = QueueAction::kNone;
+  // The key had no room, and it is only a guess that it has now, as after a wake-up.
+  bool speculative = false;
 };
 
 // A client's release of one count of a hold.
@@ -64,7 +67,7 @@ struct KeyRequest {
   LocalId hold = 0;  // the record of the hold that a ReleaseOne or UndoGrant changes, if it has one
 
   bool is_low_priority = false;  // it is in RequestQueue::low_priority
-  uint64_t id = 0;               // the StoreRequest that is in flight for it, or 0
+  uint64_t id = 0;               // the StoreRequest that is in flight or has completed it, or 0
   BootTime sent;                 // when it was last sent
   uint64_t sent_epoch = 0;       // the epoch that it had then
   bool maybe_applied = false;    // the store may have applied it when it was sent before

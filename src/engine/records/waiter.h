@@ -33,6 +33,7 @@ struct Waiter {
   uint64_t order = 0;           // increases with the time of arrival at this daemon
   uint64_t fifo_number = 0;     // Place::number: `order` for a FIFO waiter, and 0 for a barging one
   bool owner_is_new = false;    // the daemon made the owner for this request, so it holds nothing
+  bool holds_nothing = false;   // it is neither a re-entry nor a retry of a grant
   bool reenters = false;        // it waits, and its owner held the key here when it arrived
   bool is_job = false;          // see job_telemetry.h
   bool of_set = false;          // it is one key of an AcquireAll
@@ -59,6 +60,7 @@ struct Waiter {
   absl::InlinedVector<RequestIt, 2> requests;  // its attempts among the key's requests
   // ---- Written by shared_queue.cc
   bool in_shared_queue = false;  // FIFO: its own entry in the store's wait queue may exist
+  bool gave_way = false;         // a grant was undone, and with it that entry
   bool blocks_joiners = false;   // it waits for another mode, so the store lets no new holder join
   // ---- Written by admission.cc
   bool is_trying = false;         // its attempt at the store counts against its session's holds

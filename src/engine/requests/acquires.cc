@@ -80,6 +80,10 @@ void Acquires::Handle(Acquire&& asked) {
   AppendTraceparent(command.traceparent, command.note);
   waiter->owner_is_new = command.owner.empty();
   if (waiter->owner_is_new) command.owner = ctx_.ids->NewId();
+  // After a resume the command may be one that another daemon has run. Of any other, this daemon's
+  // log would know.
+  waiter->holds_nothing =
+      waiter->owner_is_new || (command.owner_is_derived && on_stream && !session->resumed());
   const HoldTimes times = TimesOf(command.lease, command.max_hold, session, ctx_.options);
   waiter->lease = times.lease;
   waiter->max_hold = times.max_hold;
@@ -195,12 +199,12 @@ void Acquires::Start(std::unique_ptr<Waiter> owned) {
   if (replay) return ctx_.requests.AddAttempt(waiter, AttemptKind::kReplay);
   if (is_first) return ctx_.requests.AddAttempt(waiter, AttemptKind::kTry);
   if (waiter.waits() && !queue_.BeginWait(waiter)) return;
-  // Other waiters are in front, and only a holder of the key may pass them. A new owner holds
-  // nothing, but it still needs a probe in three cases. Those in front may be about to get permits
-  // or shared holds, and leave room. A FIFO waiter's position counts from when the store knows it.
-  // And a try-acquire may be told "busy" only on the store's word.
-  if (!waiter.owner_is_new || !RulesOf(waiter.command.mode).alone || waiter.fifo_number > 0 ||
-      (!waiter.waits() && !IsKnownTaken(key, ctx_.now))) {
+  // Other waiters are in front, and only a holder of the key may pass them. An owner that holds
+  // nothing still needs an attempt in three cases. Those in front may be about to get permits or
+  // shared holds, and leave room. A FIFO waiter's position counts from when the store knows it. And
+  // a try-acquire may be told "busy" only on the store's word.
+  if (!waiter.holds_nothing || !RulesOf(waiter.command.mode).alone || waiter.fifo_number > 0 ||
+      (!waiter.waits() && !WaitQueue::IsKnownBusy(waiter, ctx_.now))) {
     ctx_.requests.AddAttempt(waiter, AttemptKind::kProbe);
   } else if (waiter.waits()) {
     ctx_.publisher.PublishWaiting(waiter);

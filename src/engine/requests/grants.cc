@@ -13,6 +13,7 @@
 #include "src/engine/records/hold_telemetry.h"
 #include "src/engine/records/job_telemetry.h"
 #include "src/engine/records/key_holders.h"
+#include "src/engine/waiting/pipelining.h"
 
 namespace holdfast::engine {
 namespace {
@@ -143,11 +144,22 @@ void Grants::OnGranted(Key& key, const KeyRequest& request, const Granted& grant
   Waiter& waiter = *attempt.waiter;
   if (IsOfOtherCommand(granted, waiter)) return queue_.Respond(waiter, CommandMismatch());
   if (attempt.kind != AttemptKind::kReplay && RejectIfUnusable(waiter, request, granted)) return;
+  const bool is_new = !granted.replayed && granted.owner_count == 1;
+  if (attempt.kind == AttemptKind::kTry && is_new && HasOvertaken(waiter, request)) {
+    return GiveWay(waiter, request);
+  }
   holds_.LoseReplaced(key, request.ref.owner, granted.mode);
   Deliver(waiter, request, granted);
   if (attempt.kind != AttemptKind::kReplay) shared_queue_.NoteGranted(waiter, attempt, granted);
   queue_.Remove(waiter);
   ScheduleWaiters(key, request.ref.owner, granted);
+}
+
+void Grants::GiveWay(Waiter& waiter, const KeyRequest& request) {
+  Undo(*waiter.key, request);
+  SharedQueue::NoteGaveWay(waiter);
+  ctx_.requests.AddAttempt(waiter, AttemptKind::kProbe);
+  ctx_.agenda.NoteMayBeFree(*waiter.key);
 }
 
 Hold& Grants::OnTakenOver(Session& session, Key& key, const KnownHold& known, absl::Duration lease,
@@ -170,7 +182,6 @@ Hold& Grants::OnTakenOver(Session& session, Key& key, const KnownHold& known, ab
 }
 
 void Grants::ScheduleWaiters(Key& key, const SharedText& owner, const Granted& granted) {
-  Scheduler::NoteGranted(key);
   NoteHolders(key, {}, key.reported().asked);
   Agenda::NoteTried(key);
   // The owner's next waiter re-enters, so it need not wait behind others.
@@ -178,11 +189,13 @@ void Grants::ScheduleWaiters(Key& key, const SharedText& owner, const Granted& g
     ctx_.requests.AddAttempt(*nested, AttemptKind::kProbe);
   }
   const Waiter* const next = key.first_waiter();
-  if (next == nullptr) return;
   // The next waiter may be able to join the new holder.
-  const bool may_have_larger_limit = ctx_.options.per_request_limits && next->command.limit > 0;
-  const bool fits =
-      (granted.more_fit || may_have_larger_limit) && CanJoin(granted.mode, next->command.mode);
+  const bool may_have_larger_limit =
+      next != nullptr && ctx_.options.per_request_limits && next->command.limit > 0;
+  const bool fits = next != nullptr && (granted.more_fit || may_have_larger_limit) &&
+                    CanJoin(granted.mode, next->command.mode);
+  scheduler_.NoteGranted(key, fits);
+  if (next == nullptr) return;
   if (fits) return ctx_.agenda.NoteMayBeFree(key);
   const absl::Duration until_free = granted.lease_remaining + kAfterExpiry;
   // The next attempt enters the shared queue, and has a release at another daemon announced.
@@ -281,13 +294,14 @@ void Grants::CheckDisplaced(Key& key, const Busy& busy) {
 
 void Grants::OnBusy(Key& key, const KeyRequest& request, Busy busy) {
   const AcquireAttempt& attempt = *request.attempt();
-  const bool by_first = attempt.kind == AttemptKind::kTry;
+  const bool by_try = attempt.kind == AttemptKind::kTry;
   const bool foreign = std::ranges::any_of(busy.holders, &HolderState::foreign);
   // The first waiter may have a smaller limit, so it must not be passed over for leaving a permit.
   const bool keeps_order = ctx_.options.per_request_limits && !busy.holders.empty() &&
                            RulesOf(busy.holders.front().mode).limited;
   CheckDisplaced(key, busy);
-  if (by_first || !busy.holders.empty()) {
+  Scheduler::NoteRefused(key, request, /*is_busy=*/true);
+  if (by_try || !busy.holders.empty()) {
     NoteHolders(key, std::move(busy.holders), request.sent);
   }
   shared_queue_.NoteEntered(key, attempt);
@@ -302,7 +316,7 @@ void Grants::OnBusy(Key& key, const KeyRequest& request, Busy busy) {
   }
   if (key.waiters().empty()) return;
   holds_.NotifyContended(key);
-  if (!by_first) return;
+  if (!by_try) return;
   if (busy.handed_to.empty() || busy.handed_to == ctx_.daemon) {
     const absl::Duration until_free = busy.free_in + kAfterExpiry;
     BootTime retry_at =
@@ -320,6 +334,7 @@ void Grants::OnBusy(Key& key, const KeyRequest& request, Busy busy) {
 
 void Grants::OnGrace(Key& key, const KeyRequest& request, absl::Duration remaining) {
   ctx_.NoteGrace(remaining);
+  Scheduler::NoteRefused(key, request, /*is_busy=*/false);
   const AcquireAttempt& attempt = *request.attempt();
   shared_queue_.NoteEntered(key, attempt);
   if (attempt.waiter != nullptr) {

@@ -41,6 +41,8 @@ class Grants {
   // Returns true if the waiter cannot use the grant. The grant is then undone, unless it only
   // replays an earlier one, and the waiter tries again or is refused.
   bool RejectIfUnusable(Waiter& waiter, const KeyRequest& request, const Granted& granted);
+  // Undoes a grant that a waiter in front should have had. This one goes on waiting.
+  void GiveWay(Waiter& waiter, const KeyRequest& request);
   // Records the hold, and sends the grant to the waiter's callers.
   void Deliver(const Waiter& waiter, const KeyRequest& request, const Granted& granted);
   // Decides when the key's other waiters try next.

@@ -160,6 +160,26 @@ absl::Status Admission::RoomToAcquire(const Waiter& waiter, bool count_tenants_t
   return reenters ? absl::OkStatus() : room;
 }
 
+bool Admission::HasSpareRoom(const Waiter& waiter) const {
+  const auto is_spare = [](size_t holds, size_t tries, size_t limit) {
+    return holds + 2 * (tries + 1) <= limit;
+  };
+  const Tenant* const tenant = waiter.tenant;
+  if (tenant != nullptr && !is_spare(tenant->holds(), tenant->tries, tenant->quotas.holds)) {
+    return false;
+  }
+  const EngineOptions& options = ctx_.options;
+  if (waiter.session == 0) {
+    return is_spare(usage_.sessionless_locks(), sessionless_tries_, options.max_sessionless_holds);
+  }
+  const Session& session = ctx_.sessions.Get(waiter.session);
+  const size_t of_session = session.MustFitInResume()
+                                ? std::min(options.max_holds_per_session, limits::kMaxHoldsToResume)
+                                : options.max_holds_per_session;
+  return is_spare(session.holds.size(), session.tries, of_session) &&
+         is_spare(holds_.all().size(), tries_, options.max_holds);
+}
+
 bool Admission::AwaitsQuotaCheck(Waiter& waiter) {
   if (waiter.tenant == nullptr && waiter.session != 0) return false;
   return !QuotaToHold(waiter, /*count_tries=*/true).ok() && usage_.Defers(waiter);

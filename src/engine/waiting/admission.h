@@ -30,6 +30,9 @@ class Admission {
   absl::Status RoomToAcquire(const Waiter& waiter) const { return RoomToAcquire(waiter, true); }
   // Whether there would be, if all attempts of its tenant found their keys busy.
   bool HasRoomButForTries(const Waiter& waiter) const { return RoomToAcquire(waiter, false).ok(); }
+  // Whether the waiter's attempt may be sent beside others of its key. Each counts as a hold
+  // although most find the key busy, so together they may use only half of the room that is left.
+  bool HasSpareRoom(const Waiter& waiter) const;
   // Whether the waiter is over a quota, and must wait until the store has confirmed the count.
   bool AwaitsQuotaCheck(Waiter& waiter);
 

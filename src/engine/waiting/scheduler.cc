@@ -11,6 +11,7 @@
 #include "src/engine/api/errors.h"
 #include "src/engine/holding/reclaim.h"
 #include "src/engine/records/key_holders.h"
+#include "src/engine/waiting/pipelining.h"
 
 namespace holdfast::engine {
 namespace {
@@ -31,7 +32,7 @@ void FillOperation(const AcquireAttempt& attempt, const Environment& env, Acquir
   operation::Attempt& fields = *op.attempt();
   fields.queue = attempt.queue;
   fields.place = attempt.place;
-  if (waiter.command.waited_before > absl::ZeroDuration()) {
+  if (waiter.command.waited_before > absl::ZeroDuration() || waiter.gave_way) {
     fields.waited = env.now - waiter.command.came();
   }
   fields.others_wait = key.waiters().size() > 1;
@@ -42,6 +43,10 @@ void FillOperation(const AcquireAttempt& attempt, const Environment& env, Acquir
 // How many requests of a key are skipped in a row. The rest wait until other clients have been
 // served.
 constexpr uint32_t kSkippedAtOnce = 256;
+
+// How many more waiters try for each permit that was granted with room to spare. The store does not
+// say how much, so the tries double with each round trip until one is refused.
+constexpr size_t kTriesPerPermit = 2;
 
 // How long a key waits for kUp before it retries a store that did not respond.
 constexpr absl::Duration kBlockedRetry = absl::Milliseconds(200);
@@ -93,7 +98,10 @@ void Scheduler::Settle(const Agenda::DueKey& due) {
   const bool other_head = queue_.PutEarliestFirst(key) || due.head_gone;
   if (due.may_be_free || (other_head && !can_wait)) TryNext(key);
   SendNext(key);
-  if (key.waiters().empty() && IsSubscribed(key)) Unsubscribe(key);
+  if (key.waiters().empty()) {
+    if (IsSubscribed(key)) Unsubscribe(key);
+    if (key.schedule().no_room) key.mutable_schedule().no_room = false;
+  }
   if (key.agenda_marks().listed) return;
   const bool is_idle = key.idle();
   if (!is_idle && !key.is_quiet()) return ctx_.keys.NoteBusy(key);
@@ -125,95 +133,103 @@ void Scheduler::SendQueued() {
 
 void Scheduler::TryNext(Key& key) {
   if (key.waiters().empty()) return;
-  const RequestIt queued = QueuedTry(key);
-  if (queued == key.requests().list.end()) {
-    ctx_.requests.AddAttempt(*key.first_waiter(), AttemptKind::kTry);
-  } else if (queued->in_flight()) {
+  Waiter& head = *key.first_waiter();
+  const std::optional<RequestIt> queued = QueuedTry(head);
+  if (!queued.has_value()) {
+    ctx_.requests.AddAttempt(head, AttemptKind::kTry);
+  } else if ((*queued)->in_flight()) {
     key.mutable_schedule().again = true;  // the try may have come before the key was free
   }
 }
 
-RequestIt Scheduler::QueuedTry(const Key& key) const {
-  // A try in flight may belong to a waiter that has gone. Any other try belongs to the first
-  // waiter.
-  const RequestList& list = key.requests().list;
-  size_t ahead = 0;
-  for (RequestIt at = list.begin(); at != list.end() && ahead < 2; ++at, ++ahead) {
+std::optional<RequestIt> Scheduler::QueuedTry(const Waiter& waiter) {
+  std::optional<RequestIt> probe;
+  for (const RequestIt at : waiter.requests) {
     if (at->is_attempt(AttemptKind::kTry)) return at;
+    if (!at->in_flight() && KindToSend(*at->attempt()) == AttemptKind::kTry) probe = at;
   }
-  const Waiter& head = *key.first_waiter();
-  for (const RequestIt at : head.requests) {
-    if (at->is_attempt(AttemptKind::kTry)) return at;
-    // This probe becomes a try when it is sent.
-    const bool fresh = at->is_attempt(AttemptKind::kProbe) && !at->in_flight();
-    if (fresh && !RulesOf(head.command.mode).alone) return at;
-  }
-  return list.end();
+  return probe;
 }
 
 void Scheduler::SendNext(Key& key) {
   if (!ctx_.store_up || key.requests().blocked) return;
-  const RequestList& list = key.requests().list;
-  while (ctx_.requests.HasNext(key) && !list.front().in_flight()) {
-    if (key.schedule().skipped == kSkippedAtOnce) return RetryAt(key, ctx_.now);
-    const AcquireAttempt* const attempt = list.front().attempt();
-    if (attempt != nullptr && attempt->waiter != nullptr &&
-        admission_.AwaitsQuotaCheck(*attempt->waiter))
-      return;
-    if (!SkipFirst(key)) break;
-    ++key.mutable_schedule().skipped;
-  }
-  if (list.empty() || list.front().in_flight()) return;
-  // The release was refused, and the attempt that went with it is still in flight.
-  if (list.size() > 1 && std::next(list.begin())->in_flight()) return;
-  const RequestIt first = list.begin();
-  if (!ctx_.outbox.HasRoomInWindow())
-    return queued_.Push(first->ref.session, key.id, IsRelease(*first));
-  Send(key, first);
-  if (!CanHandOff(key, *first) || !admission_.RoomToAcquire(*key.first_waiter()).ok()) return;
-  // A handoff: the store applies the release and the attempt atomically, in one round trip. Probes
-  // of other waiters can wait.
-  ctx_.requests.PutSecond(*key.first_waiter(), QueuedTry(key));
-  Send(key, std::next(first));
-}
-
-bool Scheduler::SkipFirst(Key& key) {
-  const KeyRequest& first = key.requests().list.front();
-  if (first.drop_at <= ctx_.now && holds_.Find(first.hold) == nullptr) {
-    if (first.attempt() != nullptr) {
-      ctx_.requests.Restart(key, key.requests().list.begin());
+  while (ShareRefusal(key)) {
+    const std::optional<RequestIt> next = NextToSend(key, ctx_);
+    if (!next.has_value() || Yields(key)) return;
+    const RequestIt at = *next;
+    Waiter* const waiter = at->attempt() == nullptr ? nullptr : at->attempt()->waiter;
+    if (waiter != nullptr && AwaitsRoom(key, *waiter)) return;
+    if (Skip(key, at)) {
+      ++key.mutable_schedule().skipped;
+    } else if (!ctx_.outbox.HasRoomInWindow()) {
+      return queued_.Push(at->ref.session, key.id, IsRelease(*at));
     } else {
-      ctx_.requests.Drop(key, key.requests().list.begin());
+      Send(key, at);
+      if (IsRelease(*at) && !key.waiters().empty()) HandOff(key, at);
     }
-    return true;
   }
-  return SkipProbe(key, first) || SkipOverLimit(key, first);
 }
 
-bool Scheduler::SkipProbe(Key& key, const KeyRequest& probe) {
-  if (!probe.is_attempt(AttemptKind::kProbe) || probe.maybe_applied) return false;
-  Waiter& waiter = NotNull(probe.attempt()->waiter);
-  if (!waiter.owner_is_new || key.first_waiter() == &waiter) return false;
-  if (waiter.fifo_number > 0 && !waiter.in_shared_queue) return false;
-  if (waiter.waits()) {
-    ctx_.publisher.PublishWaiting(waiter);
-    ctx_.requests.Drop(key, key.requests().list.begin());
-  } else {
+bool Scheduler::ShareRefusal(Key& key) {
+  while (!key.requests().low_priority.empty()) {
+    Waiter& waiter = NotNull(key.requests().low_priority.front().attempt()->waiter);
+    // One with another attempt may have been granted the key.
+    if (waiter.requests.size() > 1 || !IsAnsweredBy(key.schedule().refusal, waiter)) break;
+    if (Yields(key)) return false;
+    ++key.mutable_schedule().skipped;
     queue_.Respond(waiter, queue_.BusyResponse(waiter));  // that drops its probe
   }
   return true;
 }
 
-bool Scheduler::SkipOverLimit(Key& key, const KeyRequest& request) {
-  Waiter* const waiter = request.attempt() == nullptr ? nullptr : request.attempt()->waiter;
+bool Scheduler::Yields(Key& key) {
+  if (key.schedule().skipped < kSkippedAtOnce) return false;
+  RetryAt(key, ctx_.now);
+  return true;
+}
+
+bool Scheduler::AwaitsRoom(const Key& key, Waiter& waiter) {
+  return (key.requests().in_flight > 0 && !admission_.HasSpareRoom(waiter)) ||
+         admission_.AwaitsQuotaCheck(waiter);
+}
+
+bool Scheduler::Skip(Key& key, RequestIt at) {
+  if (at->drop_at <= ctx_.now && holds_.Find(at->hold) == nullptr) {
+    if (at->attempt() != nullptr) {
+      ctx_.requests.Restart(key, at);
+    } else {
+      ctx_.requests.Drop(key, at);
+    }
+    return true;
+  }
+  return SkipProbe(key, at) || SkipOverLimit(key, at);
+}
+
+bool Scheduler::SkipProbe(Key& key, RequestIt at) {
+  if (!at->is_attempt(AttemptKind::kProbe) || at->maybe_applied) return false;
+  Waiter& waiter = NotNull(at->attempt()->waiter);
+  if (!waiter.holds_nothing || MayTry(waiter)) return false;
+  if (waiter.fifo_number > 0 && !waiter.in_shared_queue) return false;
+  if (waiter.waits()) {
+    ctx_.publisher.PublishWaiting(waiter);
+    ctx_.requests.Drop(key, at);
+    return true;
+  }
+  if (!WaitQueue::IsKnownBusy(waiter, ctx_.now)) return false;
+  queue_.Respond(waiter, queue_.BusyResponse(waiter));  // that drops its probe
+  return true;
+}
+
+bool Scheduler::SkipOverLimit(Key& key, RequestIt at) {
+  Waiter* const waiter = at->attempt() == nullptr ? nullptr : at->attempt()->waiter;
   if (waiter == nullptr) return false;
   const absl::Status room = admission_.RoomToAcquire(*waiter);
   if (room.ok()) return false;
-  if (waiter->waits() && !request.maybe_applied && admission_.HasRoomButForTries(*waiter)) {
+  if (waiter->waits() && !at->maybe_applied && admission_.HasRoomButForTries(*waiter)) {
     if (key.first_waiter() != waiter) return false;  // a probe takes no new key
     const BootTime retry_at = ctx_.now + NextPoll();
     if (retry_at < waiter->deadline) {
-      ctx_.requests.Drop(key, key.requests().list.begin());
+      ctx_.requests.Drop(key, at);
       RetryAt(key, retry_at);
       queue_.BeginWait(*waiter);
       return true;
@@ -223,33 +239,18 @@ bool Scheduler::SkipOverLimit(Key& key, const KeyRequest& request) {
   return true;
 }
 
-bool Scheduler::CanHandOff(const Key& key, const KeyRequest& request) const {
-  if (!IsRelease(request)) return false;
-  if (key.waiters().empty() || !shared_queue_.MayHandOffLocally(key, request.ref.session.empty()))
-    return false;
-  // A retry of what is being undone would be undone with it, if the store refused to do that first.
-  if (key.first_waiter()->op_id == request.op_id) return false;
-  // An attempt that may have been applied must be settled first. Otherwise a later undo of the same
-  // waiter's probe would revert this grant.
-  const RequestList& list = key.requests().list;
-  const bool others_can_wait =
-      std::all_of(std::next(list.begin()), list.end(), [](const KeyRequest& other) {
-        return other.is_attempt(AttemptKind::kTry) ||
-               (other.is_attempt(AttemptKind::kProbe) && !other.maybe_applied);
-      });
-  if (!others_can_wait) return false;
-  // If other holds of this daemon remain, the key will not be free, though a permit may be. For a
-  // sessionless lock that is unknown.
-  const Mode wanted = key.first_waiter()->command.mode;
-  const bool permit = RulesOf(wanted).limited;
-  const HoldList& ours = key.holds;
-  return std::all_of(ours.begin(), ours.end(), [&](const Hold* hold) {
-    return hold->id == request.hold ? hold->being_released() : permit && hold->mode == wanted;
-  });
+void Scheduler::HandOff(Key& key, RequestIt release) {
+  if (!shared_queue_.MayHandOffLocally(key, release->ref.session.empty())) return;
+  Waiter* const next = NextHolder(key, *release);
+  if (next == nullptr || !admission_.RoomToAcquire(*next).ok()) return;
+  if (next != key.first_waiter() && !admission_.HasSpareRoom(*next)) return;
+  // The store applies the release and the attempt atomically, in one round trip. Probes of other
+  // waiters can wait.
+  SendAttempt(key, ctx_.requests.PutBehind(release, *next, QueuedTry(*next)), /*hands_off=*/true);
 }
 
 void Scheduler::Send(Key& key, RequestIt at) {
-  if (at->attempt() != nullptr) return SendAttempt(key, at);
+  if (at->attempt() != nullptr) return SendAttempt(key, at, /*hands_off=*/false);
   StoreRequest& out = ctx_.outbox.NewKeyRequest(key);
   uint64_t epoch = 0;
   if (const auto* pass_on = std::get_if<PassOn>(&at->what)) {
@@ -261,14 +262,12 @@ void Scheduler::Send(Key& key, RequestIt at) {
   ctx_.requests.NoteSent(key, at, out.id, epoch);
 }
 
-void Scheduler::SendAttempt(Key& key, RequestIt at) {
+void Scheduler::SendAttempt(Key& key, RequestIt at, bool hands_off) {
   Waiter& waiter = NotNull(at->attempt()->waiter);
   admission_.BeginTry(waiter);
-  AttemptKind kind = at->attempt()->kind;
-  // The waiters in front have joined the holders, so this one is first now.
-  const bool joins = !RulesOf(waiter.command.mode).alone && key.first_waiter() == &waiter;
-  if (kind == AttemptKind::kProbe && joins) kind = AttemptKind::kTry;
-  ctx_.requests.SetAttempt(key, at, shared_queue_.ForAttempt(waiter, kind));
+  AcquireAttempt attempt = shared_queue_.ForAttempt(waiter, KindToSend(*at->attempt()));
+  attempt.speculative = key.schedule().no_room && !hands_off;
+  ctx_.requests.SetAttempt(key, at, attempt);
   StoreRequest& out = ctx_.outbox.NewKeyRequest(key);
   AcquireOp& op = std::get<AcquireOp>(out.op);  // a new StoreRequest holds an AcquireOp
   const uint64_t epoch = ctx_.sessions.EpochToSend(*at);
@@ -309,12 +308,13 @@ RequestList Scheduler::TakeCompleted(Key& key, const StoreReply& reply) {
 }
 
 void Scheduler::AfterReply(Key& key, const KeyRequest& completed) {
-  const RequestList& list = key.requests().list;
   if (completed.is_attempt(AttemptKind::kTry)) {
-    // The key was released meanwhile, or the try belonged to a waiter that has gone.
+    // The key was released meanwhile.
     if (std::exchange(key.mutable_schedule().again, false)) ctx_.agenda.NoteMayBeFree(key);
-  } else if (completed.attempt() == nullptr && !list.empty() && list.front().in_flight()) {
-    Agenda::NoteTried(key);  // the attempt of a handoff has seen the release
+  } else if (completed.attempt() == nullptr && !key.waiters().empty()) {
+    // A later try, as in a handoff, has seen the release.
+    const KeyRequest* const later = TryInFlight(*key.first_waiter());
+    if (later != nullptr && later->id > completed.id) Agenda::NoteTried(key);
   }
 }
 
@@ -365,7 +365,38 @@ void Scheduler::RetryAt(Key& key, BootTime at) {
   ctx_.timers.Arm({TimerKind::kKey, key.id}, at, &schedule.timer_at);
 }
 
-void Scheduler::NoteGranted(Key& key) { key.mutable_schedule().again = false; }
+void Scheduler::NoteGranted(Key& key, bool has_room) {
+  KeySchedule& schedule = key.mutable_schedule();
+  const Waiter* const head = key.first_waiter();
+  if (head == nullptr || TryInFlight(*head) == nullptr) schedule.again = false;
+  schedule.no_room = head != nullptr && !has_room;
+  if (head == nullptr || !has_room) return;
+  size_t to_add = RulesOf(head->command.mode).limited ? kTriesPerPermit : kMaxInFlightPerKey;
+  size_t in_front = 0;
+  for (Waiter* const waiter : key.waiters()) {
+    if (to_add == 0 || in_front++ == kMaxInFlightPerKey || !CanHoldTogether(*head, *waiter)) return;
+    if (waiter->requests.empty()) {
+      ctx_.requests.AddAttempt(*waiter, AttemptKind::kTry);
+      --to_add;
+    } else if (const RequestIt at = waiter->requests.front();
+               at->is_low_priority || !at->is_attempt(AttemptKind::kTry)) {
+      return;  // those behind it would be sent before it has tried
+    }
+  }
+}
+
+void Scheduler::NoteRefused(Key& key, const KeyRequest& request, bool is_busy) {
+  const AcquireAttempt& attempt = *request.attempt();
+  const bool of_try = attempt.kind == AttemptKind::kTry;
+  if (of_try) key.mutable_schedule().no_room = true;
+  if (!is_busy || attempt.waiter == nullptr || key.requests().low_priority.empty()) return;
+  const Waiter& waiter = *attempt.waiter;
+  key.mutable_schedule().refusal = {.sent = request.sent,
+                                    .mode = waiter.command.mode,
+                                    .fifo = waiter.fifo_number > 0,
+                                    .of_try = of_try,
+                                    .limit = waiter.command.limit};
+}
 
 absl::Duration Scheduler::NextPoll() {
   constexpr absl::Duration kInterval = absl::Milliseconds(100);

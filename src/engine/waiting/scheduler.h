@@ -1,17 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Decides when a key's first waiter tries to acquire it, and sends the key's requests to the store.
+// Decides when a key's waiters try to acquire it, and sends the key's requests to the store.
 // Other parts only queue requests (records/key_request.h) and note changed keys on the agenda, the
 // list of follow-up work for the current input. Settle acts on each of those keys.
 //
-//  * A key has one request in flight. The exception is a handoff: the first waiter's attempt goes
-//    with a release, and the store applies both atomically.
-//  * Only the first waiter tries for a free key. It tries when the store announces a release, and
-//    at its retry time, because an announcement can be lost.
+//  * A key's requests are sent without waiting for each other, as far as pipelining.h allows. In a
+//    handoff, a waiter's attempt goes with a release, and the store applies both atomically.
+//  * The first waiter tries when the store announces a release, and at its retry time, because an
+//    announcement can be lost. Readers and permits behind it try when a grant has left room.
 //  * A request that fails for a temporary reason blocks its key, and is repeated with backoff.
 #pragma once
 
 #include <cstdint>
+#include <optional>
 
 #include "src/base/store_types.h"
 #include "src/engine/core/context.h"
@@ -51,31 +52,41 @@ class Scheduler {
   void RetryAt(Key& key, BootTime at);
   // The delay before the next attempt on a key whose holder announces no release.
   absl::Duration NextPoll();
-  // The key was granted, so earlier signs that it may be free are stale.
-  static void NoteGranted(Key& key);
+  // The key was granted, so earlier signs that it may be free are stale. With `has_room`, the first
+  // waiter can join the holders, and some behind it try too.
+  void NoteGranted(Key& key, bool has_room);
+  // The store has answered the attempt with Busy or InGrace, and only Busy answers other waiters.
+  static void NoteRefused(Key& key, const KeyRequest& request, bool is_busy);
   void OnTimer(LocalId key);
   // Subscribes to the key's releases, if it has waiters and another daemon may release it.
   void Subscribe(Key& key);
   void OnSubscribed(LocalId key, const StoreReply& reply);
   bool IsSubscribed(const Key& key) const;
 
-  // Fails the key's acquires that do not wait, except for one whose attempt is in flight.
+  // Fails the key's acquires that do not wait, except for those whose attempts are in flight.
   void FailTriesThatDoNotWait(Key& key, const absl::Status& status);
 
  private:
   void TryNext(Key& key);
-  // The first waiter's try in the key's requests, or the end of that list.
-  RequestIt QueuedTry(const Key& key) const;
+  // The waiter's pending try, or its probe if that will be sent as a try.
+  static std::optional<RequestIt> QueuedTry(const Waiter& waiter);
   void SendNext(Key& key);
-  // Each disposes of the first request if it need not go to the store, and returns whether it did.
-  bool SkipFirst(Key& key);
-  bool SkipProbe(Key& key, const KeyRequest& probe);
+  // Responds to the try-acquires that the key's last refusal answers. False: more of them follow
+  // once other clients have been served.
+  bool ShareRefusal(Key& key);
+  // Whether this input has disposed of enough of the key's requests. Its timer then continues.
+  bool Yields(Key& key);
+  // Whether the attempt has to wait because of a quota or a limit.
+  bool AwaitsRoom(const Key& key, Waiter& waiter);
+  // Each disposes of the request if it need not go to the store, and returns whether it did.
+  bool Skip(Key& key, RequestIt at);
+  bool SkipProbe(Key& key, RequestIt at);
   // Refuses the waiter, or postpones its try until its tenant's other tries have ended.
-  bool SkipOverLimit(Key& key, const KeyRequest& request);
-  // Whether the first waiter's attempt should go with this request.
-  bool CanHandOff(const Key& key, const KeyRequest& request) const;
+  bool SkipOverLimit(Key& key, RequestIt at);
+  // Sends a waiter's attempt right behind the release, if one should go with it.
+  void HandOff(Key& key, RequestIt release);
   void Send(Key& key, RequestIt at);
-  void SendAttempt(Key& key, RequestIt at);
+  void SendAttempt(Key& key, RequestIt at, bool hands_off);
   // Whether the session's own later epoch may have fenced the request out. While a hash slot of a
   // Redis Cluster migrates, renewals overtake the requests that wait for it.
   bool WasOvertaken(const KeyRequest& request, const StoreReply& reply) const;

@@ -86,7 +86,10 @@ void SharedQueue::NoteGranted(Waiter& waiter, const AcquireAttempt& attempt,
   SharedQueueState& state = waiter.key->mutable_shared_queue();
   if (Dequeues(attempt.queue) && !granted.replayed) {
     if (waiter.fifo_number > 0) waiter.in_shared_queue = false;
-    if (waiter.fifo_number == 0 && state.barging == 1) state.in_shared_queue = false;
+    // After kRequeue the entry is still there, even if the other waiters have gone since.
+    if (waiter.fifo_number == 0 && state.barging == 1 && attempt.queue == QueueAction::kDequeue) {
+      state.in_shared_queue = false;
+    }
   }
   waiter.blocks_joiners = false;
   if (!waiter.key->reservation().to.empty()) waiter.key->mutable_reservation().to.clear();
@@ -99,6 +102,11 @@ void SharedQueue::NoteGranted(Waiter& waiter, const AcquireAttempt& attempt,
   }
   state.others_first = granted.others_first;
   state.saw_grant = true;
+}
+
+void SharedQueue::NoteGaveWay(Waiter& waiter) {
+  waiter.in_shared_queue = false;
+  waiter.gave_way = waiter.fifo_number > 0;
 }
 
 bool SharedQueue::MayHandOffLocally(const Key& key, bool sessionless) const {

@@ -30,6 +30,9 @@ class SharedQueue {
   void NoteEntered(Key& key, const AcquireAttempt& attempt);
   void NoteRefused(Waiter& waiter, const AcquireAttempt& attempt);
   void NoteGranted(Waiter& waiter, const AcquireAttempt& attempt, const Granted& granted);
+  // The waiter's grant is undone. A FIFO waiter's next attempt enters the queue at its old
+  // position.
+  static void NoteGaveWay(Waiter& waiter);
 
   // Whether a release may hand the key to this daemon's first waiter. While another daemon is
   // first, that is allowed only for a barging waiter, and within kMaxOwnHandoffs and kMaxOwnTime.

@@ -248,6 +248,11 @@ NotAcquired WaitQueue::Refusal(const Waiter& waiter, NotAcquiredReason reason) c
   return NotAcquired{reason, HoldersOf(key, ctx_), static_cast<uint32_t>(others), {}};
 }
 
+bool WaitQueue::IsKnownBusy(const Waiter& waiter, BootTime now) {
+  const Key& key = *waiter.key;
+  return waiter.owner_is_new && key.first_waiter()->waits() && IsKnownTaken(key, now);
+}
+
 Response WaitQueue::BusyResponse(const Waiter& waiter) const {
   // The waiters in front may be stuck because the store fails. Then that is the response.
   const StoreFailure* const last_failure = waiter.key->requests().last_failure.get();

@@ -78,6 +78,9 @@ class WaitQueue {
   // again, maybe to another daemon, and may even have released the lock there already.
   bool IsOrphan(const Waiter& waiter) const;
   NotAcquired Refusal(const Waiter& waiter, NotAcquiredReason reason) const;
+  // Whether a try-acquire needs no request of its own, because it could not pass the first waiter,
+  // which waits for a key that the store has shown as taken.
+  static bool IsKnownBusy(const Waiter& waiter, BootTime now);
   // The response to a try-acquire that has other waiters in front of it.
   Response BusyResponse(const Waiter& waiter) const;
 

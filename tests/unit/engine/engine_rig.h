@@ -69,6 +69,11 @@ class EngineRig {
     CarryAll(std::exchange(held_up_, {}));
     Settle();
   }
+  // Carries out what is held up, and holds up what the engine sends next.
+  void LetGoRoundTrip() {
+    CarryAll(std::exchange(held_up_, {}));
+    Settle();
+  }
   // Carries out the first request that is held up.
   void LetGoOne() {
     const StoreRequest first = held_up_.front();
