@@ -5,6 +5,7 @@ import contextlib
 import os
 import sys
 import tempfile
+import threading
 
 import pytest
 
@@ -21,6 +22,14 @@ def pytest_addoption(pluginmanager):
     if sys.prefix == sys.base_prefix != "/usr" and os.path.exists(_DEBIAN_PYTHON):
         pluginmanager.get_plugin("capturemanager").stop_global_capturing()
         os.execv(_DEBIAN_PYTHON, [_DEBIAN_PYTHON, "-m", "pytest", *sys.argv[1:]])
+
+
+def pytest_sessionstart():
+    """On a busy machine, a worker of pytest-xdist may run its tests in another thread than the main one."""
+    from framework.process import LASTING_THREAD
+
+    if threading.current_thread() is not threading.main_thread():
+        threading.current_thread().name = f"{LASTING_THREAD}-pytest"
 
 
 @pytest.fixture
