@@ -313,7 +313,7 @@ absl::Status Daemon::Start() {
   health_ = server_.get();
   health_->SetServing(serving_);
   health_->SetRoutable(routable_);
-  // A store in its grace period can be checked too. One that is down is checked once it serves.
+  // A store in its grace period can be checked too. One that is down is checked once it is up.
   loop_.Snapshot([this](const LoopSnapshot& now) {
     if (now.status.store_up) doctor_->LogUnsafeSettings();
     store_error_.set_value(now.status.store_up ? std::nullopt : std::optional(now.store_error));
@@ -370,13 +370,13 @@ void Daemon::OnServing(bool serving) {
   const std::lock_guard<std::mutex> lock(mutex_);
   serving_ = serving;
   if (health_ != nullptr) health_->SetServing(serving);
-  if (health_ != nullptr && serving) doctor_->LogUnsafeSettings();
 }
 
 void Daemon::OnRoutable(bool routable) {
   const std::lock_guard<std::mutex> lock(mutex_);
   routable_ = routable;
   if (health_ != nullptr) health_->SetRoutable(routable);
+  if (health_ != nullptr && routable) doctor_->LogUnsafeSettings();
 }
 
 // Told by a thread that may wait for systemd, about one that may not.
