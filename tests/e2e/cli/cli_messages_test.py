@@ -44,6 +44,7 @@ def test_a_wait_is_reported_where_somebody_reads_along(jobs, client, command):
 
 def test_a_new_redis_says_how_to_end_its_grace_period(redis_server, tmp_path):
     with Daemon(redis_server.url, "--max-lease=10m", ready=False) as daemon, Jobs(tmp_path, daemon.address) as jobs:
+        daemon.log.wait_for("the store is in its grace period")
         waiter = jobs.start("CI=1 holdfast run k --wait=1m -- true")
         waiter.err.wait_for("`holdfast end-grace` ends it now")
         code, _, errors = jobs.run("holdfast acquire k")
