@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "src/store/redis/net/unreachable.h"
 #include "src/store/redis/protocol/request_name.h"
 
 namespace holdfast::redis {
