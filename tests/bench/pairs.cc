@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/bench/pairs.h"
 
+#include <atomic>
+
 #include "absl/strings/str_cat.h"
 #include "src/base/clock.h"
 #include "tests/bench/stream.h"
@@ -13,17 +15,15 @@ double Micros(absl::Duration duration) { return absl::ToDoubleMicroseconds(durat
 class PairsLoad {
  public:
   PairsLoad(const std::string& address, int in_flight)
-      : pairs_(static_cast<size_t>(in_flight)),
-        stream_(&loop_, Connect(address), [this](const v1::SessionEvent& e) { OnEvent(e); }) {
-    for (size_t i = 0; i < pairs_.size(); ++i) pairs_[i].key = absl::StrCat("bench:pair:", i);
-  }
+      : sent_(static_cast<size_t>(in_flight)),
+        stream_(&loop_, Connect(address), [this](const v1::SessionEvent& e) { OnEvent(e); }) {}
 
   absl::StatusOr<PairsResult> Run(absl::Duration span) {
     absl::Status status = loop_.RunUntil([this] { return stream_.opened(); });
     if (!status.ok()) return status;
     const BootTime begin = clock_.Now();
     end_ = begin + span;
-    for (size_t i = 0; i < pairs_.size(); ++i) Acquire(i);
+    for (size_t i = 0; i < sent_.size(); ++i) Acquire(i);
     stream_.Flush();
     status = loop_.RunUntil([this] { return busy_ == 0 || !failure_.ok(); });
     if (!status.ok()) return status;
@@ -34,10 +34,6 @@ class PairsLoad {
   }
 
  private:
-  struct Pair {
-    std::string key;
-    BootTime sent;
-  };
   // Answers come nearly in order, so a command's place is free again long before it is needed.
   static constexpr size_t kPlaces = 1 << 16;
 
@@ -49,8 +45,11 @@ class PairsLoad {
 
   void Acquire(size_t pair) {
     ++busy_;
-    pairs_[pair].sent = clock_.Now();
-    Command(pair).mutable_acquire()->set_key(pairs_[pair].key);
+    sent_[pair] = clock_.Now();
+    static std::atomic<uint64_t> keys_used = 0;
+    v1::AcquireRequest& acquire = *Command(pair).mutable_acquire();
+    acquire.set_key(absl::StrCat("bench:pair:", keys_used++));
+    acquire.mutable_wait()->set_seconds(60);
   }
 
   void OnEvent(const v1::SessionEvent& event) {
@@ -59,7 +58,7 @@ class PairsLoad {
     if (event.reply().has_release()) {
       --busy_;
       last_ = clock_.Now();
-      result_.micros.push_back(Micros(last_ - pairs_[pair].sent));
+      result_.micros.push_back(Micros(last_ - sent_[pair]));
       if (last_ < end_) Acquire(pair);
     } else if (event.reply().acquire().has_grant()) {
       const v1::Grant& grant = event.reply().acquire().grant();
@@ -73,7 +72,7 @@ class PairsLoad {
   }
 
   const MachineClock clock_;
-  std::vector<Pair> pairs_;
+  std::vector<BootTime> sent_;  // of each pair in flight
   std::vector<size_t> pair_of_ = std::vector<size_t>(kPlaces);
   size_t busy_ = 0;
   BootTime end_;

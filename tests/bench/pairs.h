@@ -17,7 +17,7 @@ struct PairsResult {
   std::vector<double> micros;  // of each pair, from sending the acquire to the release's answer
 };
 
-// Keeps `in_flight` pairs going on one stream for `span`, each on a key of its own.
+// Keeps `in_flight` pairs going on one stream for `span`, each on a new key and with a wait.
 absl::StatusOr<PairsResult> StreamPairs(const std::string& address, int in_flight,
                                         absl::Duration span);
 

@@ -49,7 +49,9 @@ void SessionRing::Acquire() {
   ++busy_;
   const size_t session = idle_.front();
   idle_.pop_front();
-  sessions_[session]->Add().mutable_acquire()->set_key(absl::StrCat("bench:ring:", session));
+  v1::AcquireRequest& acquire = *sessions_[session]->Add().mutable_acquire();
+  acquire.set_key(absl::StrCat("bench:ring:", session));
+  acquire.mutable_wait()->set_seconds(60);
   sessions_[session]->Flush();
 }
 

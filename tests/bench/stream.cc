@@ -2,8 +2,10 @@
 #include "tests/bench/stream.h"
 
 #include <algorithm>
+#include <random>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "src/base/limits.h"
 
 namespace holdfast::bench {
@@ -11,6 +13,11 @@ namespace {
 
 constexpr absl::Duration kSilenceLimit = absl::Seconds(10);
 constexpr int kSessionTtlSeconds = 600;
+
+std::string RandomIdPrefix() {
+  std::random_device random;
+  return absl::StrCat(absl::Hex(random()), absl::Hex(random()), absl::Hex(random()), "-");
+}
 
 }  // namespace
 
@@ -58,10 +65,14 @@ void Loop::After(absl::Duration time, std::function<void()> then) {
 }
 
 Stream::Stream(Loop* loop, const std::shared_ptr<grpc::Channel>& channel, Handler handler)
-    : loop_(loop), handler_(std::move(handler)), stub_(v1::LockService::NewStub(channel)) {
+    : loop_(loop),
+      handler_(std::move(handler)),
+      id_prefix_(RandomIdPrefix()),
+      stub_(v1::LockService::NewStub(channel)) {
   context_.set_wait_for_ready(true);
   v1::SessionOpen& open = *unsent_.emplace_back()->mutable_open();
   open.set_protocol(1);
+  for (const char* feature : {"resume", "detach", "health"}) open.add_features(feature);
   open.set_client_name("bench");
   open.mutable_ttl()->set_seconds(kSessionTtlSeconds);
   ++under_way_;
@@ -74,12 +85,14 @@ Stream::~Stream() {
     while (under_way_ > 0 && loop_->Next()) {
     }
   };
-  // The half-close says that what is held can be given back; a broken stream may say less.
+  // Only `close` releases the locks of a resumable session.
   if (opened_) {
     while (writing_ && loop_->Next()) {
     }
     ++under_way_;
-    rpc_->WritesDone(&written_);
+    v1::SessionRequest last;
+    last.set_close(true);
+    rpc_->WriteLast(last, {}, &written_);
     wait();
   }
   context_.TryCancel();
@@ -95,10 +108,20 @@ v1::SessionCommand& Stream::Add() {
   return command;
 }
 
+void Stream::SetCommandId(v1::SessionCommand& command) const {
+  const auto set = [&](auto* request) {
+    request->set_command_id(absl::StrCat(id_prefix_, command.request_id()));
+  };
+  if (command.has_acquire()) set(command.mutable_acquire());
+  if (command.has_acquire_all()) set(command.mutable_acquire_all());
+  if (command.has_release()) set(command.mutable_release());
+}
+
 void Stream::Flush() {
   if (writing_ || closing_ || unsent_.empty()) return;
   writing_ = true;
   ++under_way_;
+  for (v1::SessionCommand& command : *unsent_.front()->mutable_commands()) SetCommandId(command);
   rpc_->Write(*unsent_.front(), &written_);  // made into bytes at once
   unsent_.pop_front();
 }
@@ -135,7 +158,7 @@ void Stream::OnRead(bool ok) {
   for (const v1::SessionEvent& event : incoming_->events()) {
     if (event.has_opened()) {
       opened_ = true;
-    } else {
+    } else if (!event.has_health()) {
       handler_(event);
     }
   }

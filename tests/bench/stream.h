@@ -52,10 +52,10 @@ class Loop {
 
 class Stream {
  public:
-  // Called for every event but `opened`.
+  // Called for every event but `opened` and `health`.
   using Handler = std::function<void(const v1::SessionEvent&)>;
 
-  // Opens a session that needs no pings while a benchmark runs.
+  // Opens a session with the libraries' features. It needs no pings while a benchmark runs.
   Stream(Loop* loop, const std::shared_ptr<grpc::Channel>& channel, Handler handler);
   // Ends the session, and waits until that is done.
   ~Stream();
@@ -65,7 +65,7 @@ class Stream {
   bool opened() const { return opened_; }
 
   // A command with its request id, to be filled in; it goes out with all others that are ready when
-  // the events of a message have been handled, or with Flush().
+  // the events of a message have been handled, or with Flush(). It gets its command id then.
   v1::SessionCommand& Add();
   void Flush();
 
@@ -81,9 +81,11 @@ class Stream {
   void OnWritten(bool ok);
   void Break();
   void Read();
+  void SetCommandId(v1::SessionCommand& command) const;
 
   Loop* const loop_;
   const Handler handler_;
+  const std::string id_prefix_;
   grpc::ClientContext context_;
   std::unique_ptr<v1::LockService::Stub> stub_;
   std::unique_ptr<grpc::ClientAsyncReaderWriter<v1::SessionRequest, v1::SessionResponse>> rpc_;

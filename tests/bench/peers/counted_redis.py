@@ -5,6 +5,7 @@ import pathlib
 import re
 import threading
 import time
+import uuid
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
@@ -41,9 +42,9 @@ def instructions_per_handoff(server, addresses, handoffs):
 
     def contend(session):
         while not enough.is_set():
-            hold = session.acquire(KEY, wait=300, within=300)
+            hold = session.acquire(KEY, wait=300, within=300, command_id=uuid.uuid4().hex)
             order.append(session)
-            session.release(hold)
+            session.release(hold, command_id=uuid.uuid4().hex)
 
     def changes_of_holder(count):
         first = len(order)
@@ -51,7 +52,8 @@ def instructions_per_handoff(server, addresses, handoffs):
         return sum(order[i] is not order[i - 1] for i in range(max(first, 1), len(order)))
 
     with ExitStack() as stack, ThreadPoolExecutor(len(addresses)) as pool:
-        pauser, *sessions = (stack.enter_context(RawSession(address, ttl=60)) for address in [addresses[0], *addresses])
+        pauser, *sessions = (stack.enter_context(RawSession(address, ttl=60, features=["resume", "detach"]))
+                             for address in [addresses[0], *addresses])
         running = [pool.submit(contend, session) for session in sessions]
         try:
             changes_of_holder(2 * len(addresses))

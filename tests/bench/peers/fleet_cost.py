@@ -4,6 +4,7 @@
 import asyncio
 import itertools
 import tempfile
+import uuid
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, closing
 from typing import Any, NamedTuple
@@ -74,10 +75,11 @@ class Pod:
         await asyncio.gather(*self._streams, return_exceptions=True)
 
     def _acquire(self, keys: list[str]) -> None:
-        self._outgoing.put_nowait([{"acquire": acquire_request(key, max_hold=0, wait=3600)} for key in keys])
+        self._outgoing.put_nowait([{"acquire": acquire_request(key, max_hold=0, wait=3600, command_id=uuid.uuid4().hex)} for key in keys])
 
     async def _requests(self) -> AsyncIterator[session_pb2.SessionRequest]:
-        yield session_pb2.SessionRequest(open=session_pb2.SessionOpen(protocol=1, **with_durations({"ttl": 6 * PING_SECONDS})))
+        yield session_pb2.SessionRequest(open=session_pb2.SessionOpen(
+            protocol=1, features=["resume", "detach", "health"], **with_durations({"ttl": 6 * PING_SECONDS})))
         while True:
             try:
                 commands = await asyncio.wait_for(self._outgoing.get(), PING_SECONDS)
@@ -88,7 +90,7 @@ class Pod:
     async def _run_session(self) -> None:
         async for response in self._stub.Session(self._requests()):
             for event in response.events:
-                if event.WhichOneof("event") in ("opened", "pong", "contended"):
+                if event.WhichOneof("event") in ("opened", "pong", "contended", "health"):
                     continue
                 assert event.reply.acquire.HasField("grant"), event
                 self._missing_grants -= event.reply.acquire.grant.key != self._election

@@ -9,6 +9,7 @@ import queue
 import subprocess
 import sys
 import threading
+import uuid
 
 import grpc
 from google.protobuf import duration_pb2
@@ -43,6 +44,7 @@ class Holdfast:
     def __init__(self, address):
         self._channel = grpc.insecure_channel(address, [("grpc.use_local_subchannel_pool", 1)])
         self._asked, self._answers, self._ids, self._reading = queue.SimpleQueue(), {}, itertools.count(1), threading.Lock()
+        self._id_prefix = uuid.uuid4().hex
         self._events = lock_pb2_grpc.LockServiceStub(self._channel).Session(self._requests())
         assert next(self._events).events[0].HasField("opened")
 
@@ -54,11 +56,15 @@ class Holdfast:
 
     def close(self):
         self._asked.put(None)
+        for _ in self._events:  # until the daemon has confirmed `close`
+            pass
         self._channel.close()
 
     def _ask(self, **command):
         number, answer = next(self._ids), queue.SimpleQueue()
         self._answers[number] = answer
+        for request in command.values():
+            request.command_id = f"{self._id_prefix}{number}"
         self._asked.put(session_pb2.SessionCommand(request_id=number, **command))
         while True:
             if self._reading.acquire(blocking=False):
@@ -71,12 +77,13 @@ class Holdfast:
                 return reply
 
     def _requests(self):
-        yield session_pb2.SessionRequest(open=session_pb2.SessionOpen(protocol=1, ttl=duration_pb2.Duration(seconds=600)))
+        yield session_pb2.SessionRequest(open=session_pb2.SessionOpen(protocol=1, features=["resume", "detach", "health"], ttl={"seconds": 600}))
         while (first := self._asked.get()) is not None:
             commands = [first]
             while not self._asked.empty() and (more := self._asked.get()) is not None:
                 commands.append(more)
             yield session_pb2.SessionRequest(commands=commands)
+        yield session_pb2.SessionRequest(close=True)
 
     def _read(self):
         for event in next(self._events).events:

@@ -119,7 +119,7 @@ def cluster(run):
     with RawSession(daemon.address) as session:  # a shard grants once its replica has the daemon's registry entry
         for port in servers.primaries():
             session.release(session.acquire(servers.key_at(port), wait=30, within=40))
-    # Both sides lock the keys of pairs.cc, so they use the same slots and servers.
+    # Holdfast locks ever-new keys, in all slots. The plain scripts keep nothing for a free key or a slot, so they can reuse theirs.
     keys = [f"bench:pair:{i}" for i in range(64)]
     placed = [f"{servers.owner_of(servers.slot_of(key))}=holdfast:default:{key}" for key in keys]
     figures = run.measure((run.peer(programs.holdfast(), [daemon.address]), "pairs"), (run.peer(programs.holdfast(), placed), "plain"))
