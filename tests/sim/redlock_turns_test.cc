@@ -10,7 +10,6 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
-#include <cstdlib>
 #include <deque>
 #include <functional>
 #include <iostream>
@@ -20,10 +19,8 @@
 #include <variant>
 #include <vector>
 
-#include "absl/strings/numbers.h"
-#include "absl/strings/str_format.h"
-#include "src/engine/engine.h"
 #include "src/store/redlock/redlock.h"
+#include "tests/sim/bare_daemon.h"
 #include "tests/sim/table_server.h"
 
 namespace holdfast::sim {
@@ -60,17 +57,10 @@ class ServerConnection final : public Store, private StoreListener {
   StoreListener* listener_ = nullptr;
 };
 
-// An engine on a Redlock. Each channel has at most one request at a time.
-class RedlockDaemon final : private StoreListener {
+class RedlockDaemon final : public BareDaemon {
  public:
-  using OnEvent = std::function<void(const engine::Event&)>;
-
   RedlockDaemon(World* world, std::deque<TableServer>& servers, size_t number, Nanos distance)
-      : name(absl::StrFormat("node%03d.", number)),
-        process(world, kUsualDrift, [this] { Iterate(); }),
-        ids_(name),
-        engine_(Options(world), &ids_),
-        alarm_(process.Alarms()([] {})) {
+      : BareDaemon(world, number, Options(world)) {
     std::vector<std::unique_ptr<Store>> members;
     for (TableServer& server : servers) {
       Link& link = links.emplace_back(world, kMillisecond / 2);
@@ -79,27 +69,9 @@ class RedlockDaemon final : private StoreListener {
           std::make_unique<ServerConnection>(server.Connect(name, &process, &link), name));
     }
     const auto random = [world] { return static_cast<uint64_t>(world->Between(1, INT64_MAX)); };
-    store_ = std::make_unique<redlock::Redlock>(RedlockOptions{kLease, random, &process},
-                                                std::move(members), process.Alarms());
-    EXPECT_TRUE(store_->Start(this).ok());
+    Start(std::make_unique<redlock::Redlock>(RedlockOptions{kLease, random, &process},
+                                             std::move(members), process.Alarms()));
   }
-
-  uint64_t AddChannel(OnEvent on_event) {
-    channels_.push_back(std::move(on_event));
-    return channels_.size();
-  }
-
-  template <typename Command>
-  void Send(Nanos delay, uint64_t channel, Command command) {
-    process.After(delay, [this, channel, command = std::move(command)]() mutable {
-      command.head = {{channel, ++requests_}, "", process.Now(), channel};
-      engine_.Handle(std::move(command), process.Now());
-    });
-  }
-
-  const std::string name;
-  Process process;
-  std::deque<Link> links;  // one for each server
 
  private:
   static engine::EngineOptions Options(World* world) {
@@ -108,29 +80,6 @@ class RedlockDaemon final : private StoreListener {
     options.default_fifo = world->Chance(0.5);
     return options;
   }
-
-  void OnStoreReply(StoreReply reply) override {
-    engine_.OnStoreReply(std::move(reply), process.Now());
-  }
-  void OnStoreEvent(StoreEvent event) override { engine_.OnStoreEvent(event, process.Now()); }
-
-  void Iterate() {
-    if (engine_.NextDeadline() <= process.Now()) engine_.Advance(process.Now());
-    store_->Flush();
-    for (engine::Output out = engine_.TakeOutput(); !out.empty(); out = engine_.TakeOutput()) {
-      for (StoreRequest& request : out.requests) store_->Submit(std::move(request));
-      for (const engine::Event& event : out.events) channels_.at(event.channel - 1)(event);
-      store_->Flush();
-    }
-    if (!engine_.NextDeadline().is_infinite()) alarm_->Set(engine_.NextDeadline() - process.Now());
-  }
-
-  SeededIds ids_;
-  engine::Engine engine_;
-  const std::unique_ptr<Alarm> alarm_;
-  std::unique_ptr<Store> store_;
-  std::deque<OnEvent> channels_;
-  uint64_t requests_ = 0;
 };
 
 // Adds one server's requests to the trace.
@@ -345,22 +294,16 @@ class TurnsScenario {
   Nanos all_servers_work_at_ = 0;
 };
 
-uint64_t Variable(const char* name, uint64_t fallback) {
-  const char* const text = std::getenv(name);  // NOLINT(concurrency-mt-unsafe): nobody sets it
-  uint64_t value = 0;
-  return text != nullptr && absl::SimpleAtoi(text, &value) ? value : fallback;
-}
-
 TEST(Search, RedlockTurns) {
-  if (const uint64_t seed = Variable("HOLDFAST_SIM_SEED", 0); seed != 0) {
+  if (const uint64_t seed = Setting("HOLDFAST_SIM_SEED", 0); seed != 0) {
     TurnsScenario scenario(seed, /*with_trace=*/true);
     scenario.Run();
     std::cout << scenario.world.Story();
     EXPECT_EQ(scenario.violation, "");
     return;
   }
-  const uint64_t seeds = Variable("HOLDFAST_SIM_SEEDS", HOLDFAST_SIM_DEFAULT_SEEDS) / 200 + 20;
-  const uint64_t first = Variable("HOLDFAST_SIM_FIRST_SEED", 1);
+  const uint64_t seeds = Setting("HOLDFAST_SIM_SEEDS", HOLDFAST_SIM_DEFAULT_SEEDS) / 200 + 20;
+  const uint64_t first = Setting("HOLDFAST_SIM_FIRST_SEED", 1);
   int64_t grants = 0;
   int64_t checked_kills = 0;
   int64_t pauses = 0;

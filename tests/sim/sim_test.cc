@@ -9,7 +9,6 @@
 #include <mutex>
 #include <thread>
 
-#include "absl/strings/numbers.h"
 #include "tests/sim/scenario.h"
 
 namespace holdfast::sim {
@@ -28,12 +27,6 @@ constexpr Search kSearches[] = {RunContention,
                                 RunMovesOf<SessionStyle::Kind::kDefault>,
                                 RunOutages,
                                 RunBalancing};
-
-uint64_t Setting(const char* variable, uint64_t fallback) {
-  const char* const text = std::getenv(variable);  // NOLINT(concurrency-mt-unsafe): nobody sets it
-  uint64_t value = 0;
-  return text != nullptr && absl::SimpleAtoi(text, &value) ? value : fallback;
-}
 
 // Runs the seeds on all processors, and returns the first violations by seed.
 std::map<uint64_t, std::string> RunSeeds(Search search, uint64_t first, uint64_t seeds,

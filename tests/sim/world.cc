@@ -2,8 +2,10 @@
 #include "tests/sim/world.h"
 
 #include <algorithm>
+#include <cstdlib>
 #include <utility>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
 
 namespace holdfast::sim {
@@ -62,6 +64,12 @@ std::string World::Story() const {
   std::string story;
   for (const std::string& line : story_) absl::StrAppend(&story, line, "\n");
   return story;
+}
+
+uint64_t Setting(const char* variable, uint64_t fallback) {
+  const char* const text = std::getenv(variable);  // NOLINT(concurrency-mt-unsafe): nobody sets it
+  uint64_t value = 0;
+  return text != nullptr && absl::SimpleAtoi(text, &value) ? value : fallback;
 }
 
 }  // namespace holdfast::sim

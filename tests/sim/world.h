@@ -24,6 +24,9 @@ inline constexpr Nanos kSecond = 1000 * kMillisecond;
 inline absl::Duration ToDuration(Nanos nanos) { return absl::Nanoseconds(nanos); }
 inline Nanos ToNanos(absl::Duration duration) { return absl::ToInt64Nanoseconds(duration); }
 
+// The number in an environment variable.
+uint64_t Setting(const char* variable, uint64_t fallback);
+
 class World {
  public:
   using Action = absl::AnyInvocable<void()>;
