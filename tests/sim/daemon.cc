@@ -205,8 +205,6 @@ void Daemon::Handle(engine::Command command) {
     NoteAlive(channel);
   } else if (const auto* acquire = std::get_if<engine::Acquire>(&command)) {
     queue_checks_.OnAcquire(*acquire, channels_.at(acquire->head.reply_to.channel - 1).resumes);
-  } else if (const auto* all = std::get_if<engine::AcquireAll>(&command)) {
-    has_resumed_multi_key_ |= channels_.at(all->head.reply_to.channel - 1).resumes;
   } else if (const auto* ping = std::get_if<engine::Ping>(&command)) {
     NoteAlive(channels_.at(ping->head.reply_to.channel - 1));
   } else if (const auto* closed = std::get_if<engine::ChannelClosed>(&command)) {
@@ -353,11 +351,7 @@ void Daemon::Iterate() {
   }
   ReportIncidents();
   if (++iterations_ % options_.iterations_per_check == 0) {
-    // A known fault: a multi-key acquire can lose track of a key from its attempt before a resume.
-    const std::optional<std::string> wrong = engine_.FindInconsistency();
-    const bool is_adopted =
-        wrong.has_value() && has_resumed_multi_key_ && wrong->ends_with("is renewed for nobody");
-    if (wrong.has_value() && !is_adopted) checker_.Fail(name_, " ", *wrong);
+    if (const auto wrong = engine_.FindInconsistency()) checker_.Fail(name_, " ", *wrong);
   }
   if (!engine_.NextDeadline().is_infinite()) alarm_->Set(engine_.NextDeadline() - process_.Now());
 }

@@ -161,7 +161,6 @@ class Daemon final : private StoreListener {
   std::map<uint64_t, std::pair<std::string, Nanos>>
       requests_;  // their holds, and when they were sent
   std::set<std::string> released_;
-  bool has_resumed_multi_key_ = false;
   uint64_t iterations_ = 0;
   uint64_t incidents_seen_ = 0;
   uint64_t losses_seen_ = 0;

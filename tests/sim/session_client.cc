@@ -416,12 +416,9 @@ void SessionClient::MoveWhileRevoked(LossReason reason) {
 
 void SessionClient::EditResume(Stream& stream, v1::SessionRequest& message) {
   v1::SessionOpen& open = *message.mutable_open();
-  // Two known limits leave a hold that only the session's end releases. An old client sends no
-  // counts, by which a daemon would notice a lost re-entry or inner release. And a multi-key
-  // acquire that fails after a resume can keep a key from its earlier attempt.
-  session_->may_have_stray_holds |=
-      style_.old_version ||
-      std::ranges::any_of(message.commands(), &v1::SessionCommand::has_acquire_all);
+  // A known limit leaves a hold that only the session's end releases: an old client sends no
+  // counts, by which a daemon would notice a lost re-entry or inner release.
+  session_->may_have_stray_holds |= style_.old_version;
   if (style_.old_version) {
     open.mutable_resume()->clear_store_id();
     for (v1::KnownHold& known : *open.mutable_resume()->mutable_holds()) {

@@ -373,16 +373,25 @@ void AcquireSets::UndoMembers(AcquireSet& set) {
     member.request = 0;
     const std::optional<Grant> grant = std::exchange(member.grant, std::nullopt);
     if (!grant.has_value() || set.replay_only) continue;
-    // The grant of an attempt at another daemon cannot be undone. If the resume has not named it
+    releases_.Undo(*grant);
+    // What was granted at another daemon cannot be undone. If the resume has not named the hold
     // either, its client does not know it, and nothing else would stop its renewals.
     Hold* const hold = set.session == 0 ? nullptr : holds_.Named(grant->hold_id);
-    if (grant->op_id.empty() && hold != nullptr && hold->partial &&
-        hold->count == hold->releasing + 1) {
+    if (hold != nullptr && hold->partial && !hold->being_released() && !hold->session->ending() &&
+        !IsMember(*hold)) {
       holds_.CleanUp(*hold);
-    } else {
-      releases_.Undo(*grant);
     }
   }
+}
+
+bool AcquireSets::IsMember(const Hold& hold) const {
+  for (const LocalId id : hold.session->sets) {
+    if (sets_.at(id)->Holds(hold.key->name, hold.hold_id)) return true;
+  }
+  return std::ranges::any_of(ctx_.agenda.set_responses(), [&](const Reply& reply) {
+    const auto* const grant = std::get_if<Grant>(&reply.result);
+    return grant != nullptr && grant->hold_id == hold.hold_id;
+  });
 }
 
 }  // namespace holdfast::engine

@@ -76,6 +76,8 @@ class AcquireSets {
   void Complete(AcquireSet& set);
   void CompleteMember(const AcquireSet& set, SetMember& member, BootTime complete);
   void UndoMembers(AcquireSet& set);
+  // Whether an incomplete set has been granted the hold.
+  bool IsMember(const Hold& hold) const;
   void Forget(AcquireSet& set);
 
   Context& ctx_;

@@ -30,6 +30,14 @@ bool DropsMinHold(const Release& command, const Hold& hold) {
          hold.releasing == 0;
 }
 
+// Until its client confirms a resume, an undo cannot reach the hold (session/epochs.h). The count
+// that it leaves ends with the client's last release, and a renewal shows any real loss.
+bool WasUndoFencedOut(const Hold& hold, const StoreReply& reply) {
+  const auto* const gone = std::get_if<HoldGone>(&reply.result);
+  return gone != nullptr && gone->owner_count > 0 && !hold.session->confirmed() &&
+         hold.client_count > 0;
+}
+
 // Called once for each release.
 void NoteClientRelease(Hold& hold, bool nested) {
   if (hold.client_count > 0) --hold.client_count;
@@ -271,7 +279,7 @@ void Releases::OnCleanup(Key& key, const KeyRequest& request, const StoreReply& 
   } else if (hold != nullptr && std::holds_alternative<HoldGone>(reply.result) &&
              MayBeForgotten(*hold, ctx_)) {
     ReleaseForgotten(*hold);
-  } else if (hold != nullptr && !hold->lost) {
+  } else if (hold != nullptr && !hold->lost && !WasUndoFencedOut(*hold, reply)) {
     holds_.Lose(*hold, LossReason::kStoreLostIt, /*gone=*/true);
   }
   if (released != nullptr) NoteReservation(key, *released);

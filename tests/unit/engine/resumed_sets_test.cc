@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Multi-key acquires that fail after their session has moved from another daemon.
+#include "tests/unit/engine/resume_rig.h"
+
+namespace holdfast::engine {
+namespace {
+
+TEST_F(ResumeElsewhere, TwoSetsThatFailKeepNoKeyOfTheirEarlierAttempts) {
+  rig_.Take(9, rig_.MakeAcquire("b", kBob));
+  TakeUp(1, 6, {});
+  rig_.Do(ConfirmResume{1});
+  std::vector<uint64_t> requests;
+  rig_.HoldUp();
+  for (const char* command_id : {"c1", "c2"}) {
+    AcquireAll set = MakeSet({"a", "b"}, absl::Milliseconds(10), kAlice);
+    set.command_id = command_id;
+    requests.push_back(rig_.Tell(1, set));
+    // The previous daemon has run the same command.
+    const AcquireOp& attempt = std::get<AcquireOp>(rig_.held_up().back().op);
+    TakeElsewhere("a", attempt.hold.epoch, std::string(attempt.op_id));
+    rig_.LetGoRoundTrip();
+  }
+  rig_.LetGo();
+  ASSERT_EQ(rig_.OwnerOf("a"), kAlice);
+  rig_.Pass(absl::Milliseconds(10));
+  for (const uint64_t request : requests) EXPECT_TRUE(rig_.Answer<NoneGranted>(1, request));
+  EXPECT_EQ(rig_.OwnerOf("a"), "");
+}
+
+TEST_F(ResumeElsewhere, ASetThatFailsBeforeTheConfirmationLeavesAHoldThatItReentered) {
+  rig_.Take(9, rig_.MakeAcquire("b", kBob));
+  TakeElsewhere("a", 6);
+  KnownHold known = Known("a");
+  known.count = 1;
+  const SessionOpened opened = TakeUp(1, 6, {known});
+  ASSERT_EQ(opened.kept.size(), 1);
+  EXPECT_TRUE(rig_.Answer<NoneGranted>(1, rig_.Tell(1, MakeSet({"a", "b"}, {}, kAlice))));
+  EXPECT_EQ(rig_.Count<Lost>(1), 0);
+  rig_.Do(ConfirmResume{1});
+  EXPECT_EQ(rig_.OwnerOf("a"), kAlice);
+  rig_.GiveUp(1, opened.kept[0]);
+  EXPECT_EQ(rig_.OwnerOf("a"), "");
+}
+
+}  // namespace
+}  // namespace holdfast::engine
