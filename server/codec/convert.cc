@@ -207,6 +207,7 @@ absl::StatusOr<engine::Acquire> ToAcquire(v1::AcquireRequest&& request, engine::
   command.mode = *mode;
   command.limit = request.limit();
   DurationReader durations;
+  command.new_owner = request.new_owner();
   command.waited_before =
       durations.OrZero(request.has_waited_before(), request.waited_before(), "waited_before");
   if (!durations.status().ok()) return durations.status();

@@ -11,11 +11,12 @@ void QueueChecks::OnAcquire(const engine::Acquire& acquire, bool resumed) {
       !acquire.command_id.empty() && !commands_.emplace(acquire.owner, acquire.command_id).second;
   if (is_repeated || acquire.waited_before > absl::ZeroDuration()) return;
   const engine::ReplyTo to = acquire.head.reply_to;
-  pending_[{to.channel, to.request_id}] = {.name = acquire.name,
-                                           .owner = std::string(acquire.owner),
-                                           .since = ++now_,
-                                           .waits = acquire.wait > absl::ZeroDuration(),
-                                           .is_fresh = acquire.owner_is_derived && !resumed};
+  pending_[{to.channel, to.request_id}] = {
+      .name = acquire.name,
+      .owner = std::string(acquire.owner),
+      .since = ++now_,
+      .waits = acquire.wait > absl::ZeroDuration(),
+      .is_fresh = acquire.new_owner || (acquire.owner_is_derived && !resumed)};
 }
 
 void QueueChecks::OnChannelClosed(uint64_t channel) {

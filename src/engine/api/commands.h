@@ -147,6 +147,7 @@ struct Acquire : AcquireFields {
   absl::Duration waited_before = {};  // on earlier streams; it counts for the queue position
   // The request named no owner, and the server has derived one from its session and `command_id`.
   bool owner_is_derived = false;
+  bool new_owner = false;  // the client has sent neither this command nor its owner before
 
   // When the wait began, on this stream or an earlier one.
   BootTime came() const { return head.received - waited_before; }

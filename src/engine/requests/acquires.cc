@@ -83,7 +83,8 @@ void Acquires::Handle(Acquire&& asked) {
   // After a resume the command may be one that another daemon has run. Of any other, this daemon's
   // log would know.
   waiter->holds_nothing =
-      waiter->owner_is_new || (command.owner_is_derived && on_stream && !session->resumed());
+      waiter->owner_is_new ||
+      (on_stream && (command.new_owner || (command.owner_is_derived && !session->resumed())));
   const HoldTimes times = TimesOf(command.lease, command.max_hold, session, ctx_.options);
   waiter->lease = times.lease;
   waiter->max_hold = times.max_hold;

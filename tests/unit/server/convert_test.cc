@@ -106,7 +106,7 @@ std::string Digest(const engine::Acquire& command) {
                       static_cast<int>(command.reentry), text(command.lease), text(command.wait),
                       text(command.max_hold), text(command.min_hold), text(command.feed),
                       static_cast<int>(command.ordering), command.note, command.traceparent,
-                      command.command_id, text(command.waited_before)),
+                      command.command_id, text(command.waited_before), command.new_owner),
       "|");
 }
 

@@ -273,6 +273,7 @@ internal sealed partial class AcquireRequest : IMessage
     public string Traceparent { get; set; } = "";
     public string CommandId { get; set; } = "";
     public TimeSpan? WaitedBefore { get; set; }
+    public bool NewOwner { get; set; }
     public void WriteTo(WireWriter writer) {
         writer.Write(1, Namespace);
         writer.Write(2, Key);
@@ -291,6 +292,7 @@ internal sealed partial class AcquireRequest : IMessage
         writer.Write(15, Traceparent);
         writer.Write(16, CommandId);
         writer.Write(17, WaitedBefore);
+        writer.Write(18, NewOwner);
     }
     public void ReadField(ulong tag, ref WireReader reader) {
         switch (tag) {
@@ -311,6 +313,7 @@ internal sealed partial class AcquireRequest : IMessage
             case 122: Traceparent = reader.String(); break;
             case 130: CommandId = reader.String(); break;
             case 138: WaitedBefore = reader.Duration(); break;
+            case 144: NewOwner = reader.Varint() != 0; break;
             default: reader.Skip(tag); break;
         }
     }

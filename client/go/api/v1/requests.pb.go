@@ -135,7 +135,11 @@ type AcquireRequest struct {
 	CommandId string `protobuf:"bytes,16,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"`
 	// How long the request waited on earlier streams of a resumed session. It is queued as if it had
 	// arrived that much earlier. Requires a resumable session. At most 24 h.
-	WaitedBefore  *durationpb.Duration `protobuf:"bytes,17,opt,name=waited_before,json=waitedBefore,proto3" json:"waited_before,omitempty"`
+	WaitedBefore *durationpb.Duration `protobuf:"bytes,17,opt,name=waited_before,json=waitedBefore,proto3" json:"waited_before,omitempty"`
+	// On a session stream: the client has never sent this command before, and `owner` is empty or was
+	// made for it. The daemon then need not ask the store whether the request is a reentry or a
+	// retry, which makes a busy key cheaper. Never set it in a repeat. Ignored in a unary call.
+	NewOwner      bool `protobuf:"varint,18,opt,name=new_owner,json=newOwner,proto3" json:"new_owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -287,6 +291,13 @@ func (x *AcquireRequest) GetWaitedBefore() *durationpb.Duration {
 		return x.WaitedBefore
 	}
 	return nil
+}
+
+func (x *AcquireRequest) GetNewOwner() bool {
+	if x != nil {
+		return x.NewOwner
+	}
+	return false
 }
 
 type AcquireResponse struct {
@@ -1363,7 +1374,7 @@ var File_holdfast_v1_requests_proto protoreflect.FileDescriptor
 
 const file_holdfast_v1_requests_proto_rawDesc = "" +
 	"\n" +
-	"\x1aholdfast/v1/requests.proto\x12\vholdfast.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17holdfast/v1/types.proto\"\xa5\x05\n" +
+	"\x1aholdfast/v1/requests.proto\x12\vholdfast.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17holdfast/v1/types.proto\"\xc2\x05\n" +
 	"\x0eAcquireRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x14\n" +
@@ -1384,7 +1395,8 @@ const file_holdfast_v1_requests_proto_rawDesc = "" +
 	"\vtraceparent\x18\x0f \x01(\tR\vtraceparent\x12\x1d\n" +
 	"\n" +
 	"command_id\x18\x10 \x01(\tR\tcommandId\x12>\n" +
-	"\rwaited_before\x18\x11 \x01(\v2\x19.google.protobuf.DurationR\fwaitedBefore\"\xca\x02\n" +
+	"\rwaited_before\x18\x11 \x01(\v2\x19.google.protobuf.DurationR\fwaitedBefore\x12\x1b\n" +
+	"\tnew_owner\x18\x12 \x01(\bR\bnewOwner\"\xca\x02\n" +
 	"\x0fAcquireResponse\x12.\n" +
 	"\aoutcome\x18\x01 \x01(\x0e2\x14.holdfast.v1.OutcomeR\aoutcome\x12(\n" +
 	"\x05grant\x18\x02 \x01(\v2\x12.holdfast.v1.GrantR\x05grant\x126\n" +

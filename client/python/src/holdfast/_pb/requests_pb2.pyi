@@ -68,7 +68,7 @@ class AcquireAllResponse(_message.Message):
     def __init__(self, outcome: _Optional[_Union[_types_pb2.Outcome, str]] = ..., grants: _Optional[_Iterable[_Union[_types_pb2.Grant, _Mapping]]] = ..., reason: _Optional[_Union[_types_pb2.NotAcquiredReason, str]] = ..., busy_key: _Optional[str] = ..., holders: _Optional[_Iterable[_Union[_types_pb2.Holder, _Mapping]]] = ..., queue_length: _Optional[int] = ..., cycle: _Optional[_Iterable[_Union[CycleStep, _Mapping]]] = ..., holders_hidden: bool = ...) -> None: ...
 
 class AcquireRequest(_message.Message):
-    __slots__ = ["command_id", "feed", "key", "lease", "limit", "max_hold", "min_hold", "mode", "namespace", "note", "ordering", "owner", "reentry", "session_id", "traceparent", "wait", "waited_before"]
+    __slots__ = ["command_id", "feed", "key", "lease", "limit", "max_hold", "min_hold", "mode", "namespace", "new_owner", "note", "ordering", "owner", "reentry", "session_id", "traceparent", "wait", "waited_before"]
     COMMAND_ID_FIELD_NUMBER: _ClassVar[int]
     FEED_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
@@ -78,6 +78,7 @@ class AcquireRequest(_message.Message):
     MIN_HOLD_FIELD_NUMBER: _ClassVar[int]
     MODE_FIELD_NUMBER: _ClassVar[int]
     NAMESPACE_FIELD_NUMBER: _ClassVar[int]
+    NEW_OWNER_FIELD_NUMBER: _ClassVar[int]
     NOTE_FIELD_NUMBER: _ClassVar[int]
     ORDERING_FIELD_NUMBER: _ClassVar[int]
     OWNER_FIELD_NUMBER: _ClassVar[int]
@@ -95,6 +96,7 @@ class AcquireRequest(_message.Message):
     min_hold: _duration_pb2.Duration
     mode: _types_pb2.Mode
     namespace: str
+    new_owner: bool
     note: str
     ordering: _types_pb2.Ordering
     owner: str
@@ -103,7 +105,7 @@ class AcquireRequest(_message.Message):
     traceparent: str
     wait: _duration_pb2.Duration
     waited_before: _duration_pb2.Duration
-    def __init__(self, namespace: _Optional[str] = ..., key: _Optional[str] = ..., owner: _Optional[str] = ..., session_id: _Optional[str] = ..., mode: _Optional[_Union[_types_pb2.Mode, str]] = ..., limit: _Optional[int] = ..., reentry: _Optional[_Union[_types_pb2.Reentry, str]] = ..., lease: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., wait: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., max_hold: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., min_hold: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., feed: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., ordering: _Optional[_Union[_types_pb2.Ordering, str]] = ..., note: _Optional[str] = ..., traceparent: _Optional[str] = ..., command_id: _Optional[str] = ..., waited_before: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
+    def __init__(self, namespace: _Optional[str] = ..., key: _Optional[str] = ..., owner: _Optional[str] = ..., session_id: _Optional[str] = ..., mode: _Optional[_Union[_types_pb2.Mode, str]] = ..., limit: _Optional[int] = ..., reentry: _Optional[_Union[_types_pb2.Reentry, str]] = ..., lease: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., wait: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., max_hold: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., min_hold: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., feed: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., ordering: _Optional[_Union[_types_pb2.Ordering, str]] = ..., note: _Optional[str] = ..., traceparent: _Optional[str] = ..., command_id: _Optional[str] = ..., waited_before: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., new_owner: bool = ...) -> None: ...
 
 class AcquireResponse(_message.Message):
     __slots__ = ["cycle", "grant", "holders", "holders_hidden", "outcome", "queue_length", "reason"]
