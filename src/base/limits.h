@@ -145,6 +145,8 @@ inline constexpr absl::Duration kDaemonBeat = absl::Seconds(1);
 inline constexpr absl::Duration kLineExpiry = absl::Minutes(1);
 // After a writer's refused attempt, no new reader joins the holders for this long.
 inline constexpr absl::Duration kWriterPatience = absl::Seconds(6);
+// Once a daemon has waited this long for a permit, other daemons' waiters leave it the next one.
+inline constexpr absl::Duration kBargingPatience = absl::Seconds(1);
 // While another daemon's waiter is first, a daemon may hand the key to its own waiters this often
 // and for this long.
 inline constexpr uint32_t kMaxOwnHandoffs = 16;

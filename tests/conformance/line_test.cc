@@ -335,7 +335,21 @@ TEST_P(LineTest, AFreePermitGoesToTheFirstFifoWaiter) {
 
 TEST_P(LineTest, AFreePermitGoesToABargingNewcomer) {
   FreeAPermitForTwoWaiters();
-  Do<Granted>("a", Permit("a", 0));
+  AcquireOp newcomer = Permit("a", 0);
+  newcomer.attempt()->queue = QueueAction::kNone;
+  Do<Granted>("a", newcomer);
+}
+
+TEST_P(LineTest, ABargingWaiterLeavesAFreePermitToADaemonThatHasWaitedLong) {
+  if (environment_->moves_keys()) GTEST_SKIP() << "a wake-up may come too late for a turn";
+  Do<Granted>("a", Permit("a", 1));
+  Do<Granted>("a", Permit("a", 2));
+  AcquireOp patient = Permit("b", 0);
+  patient.attempt()->waited = 2 * limits::kBargingPatience;
+  Do<Busy>("b", patient);
+  Do<Released>("a", Release(Permit("a", 1).hold));
+  EXPECT_EQ(Do<Busy>("a", Permit("a", 0)).handed_to, "b");
+  Do<Granted>("b", patient);
 }
 
 TEST_P(LineTest, AFreePermitGoesToTheNextWaiterIfTheFirstLeaves) {

@@ -91,13 +91,13 @@ std::vector<Place> KeyLines::FirstWaiters(const KeyName& name, size_t max, BootT
   return entries;
 }
 
-const Place* KeyLines::First(const KeyName& name, BootTime now) {
+const QueueEntry* KeyLines::FirstEntry(const KeyName& name, BootTime now) {
   if (lines_.empty()) return nullptr;
   DropDead(name, now);
   const auto it = lines_.find(name);
   if (it == lines_.end()) return nullptr;
   for (const QueueEntry& entry : it->second.entries()) {
-    if (!heartbeats_.at(entry.place.daemon).passed_over) return &entry.place;
+    if (!heartbeats_.at(entry.place.daemon).passed_over) return &entry;
   }
   return nullptr;
 }

@@ -82,7 +82,11 @@ class KeyLines {
   void Served(const KeyName& name, const Place& place);
 
   // The first waiter whose daemon is alive and not skipped; null if there is none.
-  const Place* First(const KeyName& name, BootTime now);
+  const QueueEntry* FirstEntry(const KeyName& name, BootTime now);
+  const Place* First(const KeyName& name, BootTime now) {
+    const QueueEntry* const first = FirstEntry(name, now);
+    return first != nullptr ? &first->place : nullptr;
+  }
   // The first `max` waiters whose daemons are alive.
   std::vector<Place> FirstWaiters(const KeyName& name, size_t max, BootTime now);
   bool HasAny(const KeyName& name, const SharedText& daemon) const;

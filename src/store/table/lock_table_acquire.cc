@@ -277,13 +277,18 @@ std::optional<Result> LockTable::CheckReservation(const AcquireOp& op, KeyRecord
 std::optional<Busy> LockTable::YieldToEarlier(const AcquireOp& op, const KeyRecord& record,
                                               BootTime now) {
   const Place& place = op.attempt()->place;
-  const bool ordered = place.number > 0 && now >= grace_until_;
-  const Place* const first = ordered ? lines_.First(op.hold.name, now) : nullptr;
-  if (first != nullptr && *first == place) return std::nullopt;  // a waiting writer came later
+  const bool fifo = place.number > 0;
+  const bool waits_for_permit = RulesOf(op.mode).limited && Enqueues(op.attempt()->queue);
+  const bool ordered = (fifo || waits_for_permit) && now >= grace_until_;
+  const QueueEntry* const first = ordered ? lines_.FirstEntry(op.hold.name, now) : nullptr;
+  // A waiting writer came later.
+  if (fifo && first != nullptr && first->place == place) return std::nullopt;
   if (record.writer_until > now) return BusyOf(record, op.mode, now);
-  if (first == nullptr || first->daemon == place.daemon) return std::nullopt;
+  if (first == nullptr || first->place.daemon == place.daemon) return std::nullopt;
+  // No permit is reserved, so without this limit the nearest daemon would get every one.
+  if (!fifo && now - first->since < limits::kBargingPatience) return std::nullopt;
   Busy busy = BusyOf(record, op.mode, now);
-  busy.handed_to = first->daemon;
+  busy.handed_to = first->place.daemon;
   busy.free_in = limits::kClaimTime;
   return busy;
 }

@@ -251,6 +251,7 @@ WordTexts WordsOf(absl::Duration max_lease, int database, absl::string_view node
       {"DAEMON_SILENCE", LuaMillis(limits::kDaemonSilence)},
       {"QUEUE_EXPIRY", LuaMillis(limits::kLineExpiry)},
       {"MAX_WAITERS", absl::StrCat(limits::kMaxWaitersInReport)},
+      {"BARGING_PATIENCE", LuaMillis(limits::kBargingPatience)},
       {"WRITER_PATIENCE", LuaMillis(limits::kWriterPatience)},
       {"LOST_BY_EXPIRY", LuaNumber(LossReason::kLeaseExpired)},
       {"LOST_BY_FORCE", LuaNumber(LossReason::kForced)},

@@ -33,6 +33,7 @@ local function join(call, lock, request)
   if request.place then first, place = queue.first(call, lock.key) end
   local is_next = first == call.daemon and place == request.place -- then a waiting writer came later
   if not is_next and (lock.writer_until or 0) > call.now then return refuse(call, lock, request) end
+  if not request.place and request.mode == MODE_PERMIT and request.queue >= QUEUE_ENQUEUE then first = queue.starving(call, lock.key) end
   if first and first ~= call.daemon then return refuse(call, lock, request, first) end
   if request.own_limit and request.limit ~= lock.limit then lock.limit, lock.new_limit = request.limit, true end
   return grant.add(call, lock, request)

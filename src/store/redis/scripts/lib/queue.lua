@@ -75,6 +75,13 @@ local function first(call, key)
   return first_alive(call, queue)
 end
 
+-- Returns the daemon whose turn it is, if it has waited so long that barging waiters must leave it the next permit.
+local function starving(call, key)
+  local daemon, place = first(call, key)
+  local since = daemon and redis.call('ZSCORE', state.beside(call, PREFIX_QUEUE, key), daemon .. '\31' .. place)
+  return since and since + BARGING_PATIENCE <= call.now and daemon
+end
+
 -- Updates the queue for a grant. Returns whether another daemon is first in it now. `is_fifo_turn`: a FIFO request has
 -- added an owner.
 local function after_grant(call, key, request, is_fifo_turn)
@@ -115,4 +122,4 @@ local function wake(call, key, row)
 end
 
 return {pass_memory_limit = pass_memory_limit, mark = mark, heartbeat = heartbeat, enqueue = enqueue, scan = scan, first = first,
-  after_grant = after_grant, wake = wake}
+  starving = starving, after_grant = after_grant, wake = wake}
