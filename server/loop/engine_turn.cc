@@ -81,6 +81,7 @@ void EngineLoop::Impl::OnStoreEvent(StoreEvent event) {
       }
       break;
     case StoreEvent::Kind::kWake:
+    case StoreEvent::Kind::kContended:
     case StoreEvent::Kind::kForced:
     case StoreEvent::Kind::kNews:
     case StoreEvent::Kind::kNewsMissed:

@@ -93,6 +93,7 @@ struct Attempt {
 //    request whose entry is first in the queue joins.
 //  * A FIFO request neither acquires nor joins a key while another daemon's entry is first. Busy
 //    names that daemon, and a free key is reserved for it. Each daemon orders its own waiters.
+//  * Nor does a barging PERMIT that enqueues join, once that entry is kBargingPatience old.
 struct Acquire : Attempt {
   // SHARED, on one server of a Redlock: no owner joins a new ownership until a quorum has agreed on
   // its token (RenewOp::agreed). Granted::more_fit says whether that has happened.
@@ -521,6 +522,9 @@ struct StoreEvent {
     // The key `name`, or a permit of it, has become free. If `daemon` is set, it is reserved for
     // that one.
     kWake,
+    // The store responds, but other daemons' writes to the key `name` delay this one's requests.
+    // They are sent again within `remaining`.
+    kContended,
     // An operator has force-released `hold_id` of the key `name`, or all its holds if that is
     // empty. The event may be lost, but renewals show the same.
     kForced,

@@ -7,6 +7,7 @@
 #include "src/engine/invariants.h"
 #include "src/engine/parts.h"
 #include "src/engine/records/hold_telemetry.h"
+#include "src/engine/records/key_holders.h"
 
 namespace holdfast::engine {
 namespace {
@@ -284,6 +285,9 @@ void Engine::OnStoreEvent(const StoreEvent& event, BootTime now) {
       break;
     case StoreEvent::Kind::kWake:
       p.shared_queue.OnWake(event);
+      break;
+    case StoreEvent::Kind::kContended:
+      if (Key* const key = p.ctx.keys.Find(event.name)) NoteContended(*key, now + event.remaining);
       break;
     case StoreEvent::Kind::kNews:
       p.watches.OnEvent(event);

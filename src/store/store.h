@@ -35,6 +35,7 @@
 //
 // Failures are responses (StoreFailure), never exceptions. Each request that HasAnswer() gets
 // exactly one response, and the requests for one key are applied in the order of their submission.
+// Only a renewal or a release may pass other owners' requests.
 //
 // While the store is down, a request fails with kUnreachable at once. A request in flight when the
 // connection breaks fails with kUnreachable and `maybe_applied`. It is never applied after a later

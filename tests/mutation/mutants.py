@@ -8,6 +8,7 @@ BREAKS = ("sim", "Search.MovesOfDefaultSessions")
 OUTAGES = ("sim", "Search.Outages")
 BALANCING = ("sim", "Search.Balancing")
 TURNS = ("sim", "Search.RedlockTurns")
+DISTANCES = ("sim", "Search.Distances")
 ENGINE = ("unit_engine", "Resume.*")
 ELSEWHERE = ("unit_engine", "ResumeElsewhere.*")
 STREAM = ("unit_engine", "BrokenStream.*")
@@ -90,6 +91,11 @@ MUTANTS = [
     ("refusal-answers-later-try", SIM, "pipelining.cc", "waiter.began < refusal.sent", "BootTime() < refusal.sent"),
     ("refusal-answers-reentry", SIM, "pipelining.cc", "return waiter.holds_nothing && ", "return "),
     ("overtaking-grant-stays", SIM, "grants.cc", "is_new && HasOvertaken(", "false && is_new && HasOvertaken("),
+    ("pause-is-ignored", DISTANCES, "contention.cc", "if (now < paused_until && ", "if (false && "),
+    ("contention-is-an-outage", DISTANCES, "wait_queue.cc", " && !IsContended(*waiter.key, ctx_.now)", ""),
+    ("permit-waiter-starves", DISTANCES, "lock_table_acquire.cc", "now - first->since < limits::kBargingPatience", "true"),
+    ("failed-sets-keep-a-key", ELSEWHERE, "acquire_sets.cc", "!IsMember(*hold)", "hold->count == 1"),
+    ("fenced-undo-loses-hold", ELSEWHERE, "releases.cc", "hold.client_count > 0;", "false;"),
     ("grant-in-grace", SIM, "lock_table_acquire.cc", "if (now < grace_until_) return InGrace", "if (false) return InGrace"),
     # The rules for choosing a daemon.
     ("stays-without-store", OUTAGES, "session_machine.cc", "return stream_.impaired && state_ !=", "return false && state_ !="),

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "src/store/redlock/redlock.h"
+#include "src/store/versioned/state_codec.h"
 #include "src/store/versioned/versioned_store.h"
 #include "tests/sim/table_server.h"
 #include "tests/support/local_service.h"
@@ -40,11 +41,43 @@ class RedlockBackend final : public Backend {
   std::vector<std::unique_ptr<TableServer>> servers_;
 };
 
+std::string Summary(const versioned::Change& change) {
+  versioned::Moments moments;
+  const BootTime now = BootTime() + absl::Hours(1);
+  const auto state =
+      versioned::DecodeState({.version = {1}, .value = change.value}, {now}, moments);
+  if (!state.has_value()) return absl::StrCat(change.name.key, ": ", change.value);
+  std::string text = absl::StrCat(change.name.key, ": ", change.owners.size(), " owners");
+  if (state->record.has_value() && !state->record->reserved.empty()) {
+    absl::StrAppend(&text, ", reserved for ", state->record->reserved);
+  }
+  if (state->paused_until > now)
+    absl::StrAppend(&text, ", paused for ", absl::FormatDuration(state->paused_until - now));
+  for (const auto& waiter : state->line) absl::StrAppend(&text, " <", waiter.place.daemon);
+  return text;
+}
+
 // Carries a LocalService's requests and responses over a link.
 class RecordConnection final : public testing::LocalService, private Socket {
  public:
-  RecordConnection(std::shared_ptr<testing::LocalRecords> records, Process* process, Link* link)
-      : LocalService(std::move(records), nullptr), Socket(link), process_(*process), link_(*link) {}
+  RecordConnection(std::shared_ptr<testing::LocalRecords> records, std::string daemon,
+                   Process* process, Link* link)
+      : LocalService(std::move(records), nullptr),
+        Socket(link),
+        daemon_(std::move(daemon)),
+        process_(*process),
+        link_(*link) {}
+
+  void Commit(versioned::Change change, versioned::OnReply on_reply) override {
+    if (link_.world().telling()) {
+      on_reply = [this, what = Summary(change), on_reply](const versioned::Reply& reply) {
+        const bool is_done = reply.kind == versioned::Reply::Kind::kDone;
+        link_.world().Note("  ", daemon_, is_done ? " has written " : " could not write ", what);
+        on_reply(reply);
+      };
+    }
+    LocalService::Commit(std::move(change), std::move(on_reply));
+  }
 
  private:
   void Break() override {
@@ -69,6 +102,7 @@ class RecordConnection final : public testing::LocalService, private Socket {
     responses().Send([this, arrive] { process_.Run(arrive); });
   }
 
+  const std::string daemon_;
   Process& process_;
   Link& link_;
   uint64_t socket_ = 0;
@@ -85,10 +119,9 @@ class VersionedBackend final : public Backend {
     };
   }
 
-  std::unique_ptr<Store> Connect(const std::string& /*daemon*/, Process* process,
-                                 Link* link) override {
+  std::unique_ptr<Store> Connect(const std::string& daemon, Process* process, Link* link) override {
     return MakeVersionedStore(
-        {.service = std::make_unique<RecordConnection>(records_, process, link),
+        {.service = std::make_unique<RecordConnection>(records_, daemon, process, link),
          .clock = process,
          .random = RandomOf(world_)},
         process->Alarms());

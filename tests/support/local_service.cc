@@ -155,8 +155,17 @@ Reply LocalService::CarryOut(const versioned::Change& change) {
     records_->records[change.name] = {change.value, records_->revision, records_->now()};
   }
   const versioned::Snapshot now = Look(change.name);
-  TellAll([&](const LocalService& other) { return other.watched_.contains(change.name); },
-          [now, name = change.name](ServiceListener& to) { to.OnRecordChanged(name, now); });
+  for (LocalService* const other : records_->services) {
+    other->unreported_.erase(change.name);
+    const auto& unconcerned = change.unconcerned;
+    if (std::count(unconcerned.begin(), unconcerned.end(), other->daemon_) > 0)
+      other->unreported_.insert(change.name);
+  }
+  TellAll(
+      [&](const LocalService& other) {
+        return other.watched_.contains(change.name) && !other.unreported_.contains(change.name);
+      },
+      [now, name = change.name](ServiceListener& to) { to.OnRecordChanged(name, now); });
   if (!change.news.empty()) {
     TellAll([](const LocalService& other) { return other.listens_; },
             [news = change.news, at = records_->revision](ServiceListener& to) {
@@ -259,6 +268,11 @@ void LocalService::TellAudience() {
 
 void LocalService::ReadBeats(
     std::function<void(std::vector<std::pair<std::string, int64_t>>)> on_beats) {
+  for (const KeyName& name : std::exchange(unreported_, {})) {
+    if (!watched_.contains(name)) continue;
+    Say({.tell = [this, name, now = Look(name)] { listener_->OnRecordChanged(name, now); },
+         .fail = nullptr});
+  }
   Do([] { return Reply(); },
      [this, on_beats = std::move(on_beats)](const Reply& reply) {
        std::vector<std::pair<std::string, int64_t>> beats;

@@ -53,7 +53,10 @@ class LocalService : public versioned::RecordService {
   void Publish(std::string news, versioned::OnReply on_reply) override;
   void Listen(versioned::OnReply on_reply) override;
   void Unlisten() override;
-  void Beat(const std::string& daemon) override { records_->beats[daemon] = ++records_->revision; }
+  void Beat(const std::string& daemon) override {
+    daemon_ = daemon;
+    records_->beats[daemon] = ++records_->revision;
+  }
   void ReadBeats(
       std::function<void(std::vector<std::pair<std::string, int64_t>>)> on_beats) override;
   void Flush() override {}
@@ -113,6 +116,9 @@ class LocalService : public versioned::RecordService {
   bool up_ = false;
   bool listens_ = false;
   std::set<KeyName> watched_;
+  std::string daemon_;
+  // Changes that did not concern this daemon. It learns of them when it reads the heartbeats.
+  std::set<KeyName> unreported_;
   bool by_hand_ = false;
   std::deque<Step> steps_;
   std::deque<Answer> answers_;

@@ -52,6 +52,7 @@ struct ReportedHolders {
   BootTime asked;  // when that request was sent
   // The store has shown the key as taken since its waiters arrived, and has not failed since.
   bool seen_taken = false;
+  BootTime contended_until = {};  // of the last StoreEvent::kContended
 };
 
 // This daemon's entries in the key's wait queue in the store, which all daemons share

@@ -8,9 +8,16 @@
 #include "src/engine/records/hold.h"
 
 namespace holdfast::engine {
+namespace {
+
+// After so long without a response, what the store said before no longer counts.
+constexpr absl::Duration kStaleAfter = absl::Seconds(1);
+
+}  // namespace
 
 void NoteHolders(Key& key, std::vector<HolderState> holders, BootTime asked) {
-  key.mutable_reported() = {std::move(holders), asked, /*seen_taken=*/true};
+  key.mutable_reported() = {std::move(holders), asked, /*seen_taken=*/true,
+                            key.reported().contended_until};
 }
 
 void NoteTaken(Key& key, bool taken) {
@@ -18,12 +25,19 @@ void NoteTaken(Key& key, bool taken) {
 }
 
 bool IsKnownTaken(const Key& key, BootTime now) {
-  // After so long without a response, what the store said before no longer counts.
-  constexpr absl::Duration kSilence = absl::Seconds(1);
   const RequestList& requests = key.requests().list;
   if (requests.empty()) return true;  // the store has responded to everything
-  if (requests.front().in_flight() && now - requests.front().sent >= kSilence) return false;
+  if (requests.front().in_flight() && now - requests.front().sent >= kStaleAfter) return false;
   return key.reported().seen_taken || !key.holds.empty();
+}
+
+void NoteContended(Key& key, BootTime until) {
+  if (!key.requests().empty()) key.mutable_reported().contended_until = until;
+}
+
+bool IsContended(const Key& key, BootTime now) {
+  const BootTime until = key.reported().contended_until;
+  return until != BootTime() && now < until + kStaleAfter;
 }
 
 void ForgetHolder(Key& key, absl::string_view hold_id) {

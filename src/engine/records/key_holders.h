@@ -24,4 +24,9 @@ void NoteTaken(Key& key, bool taken);
 // must not have been in flight for a second.
 bool IsKnownTaken(const Key& key, BootTime now);
 
+// The store holds the key's requests back until `until`, because other daemons are using the key.
+void NoteContended(Key& key, BootTime until);
+// Whether that, and not an outage, is why the store has not responded.
+bool IsContended(const Key& key, BootTime now);
+
 }  // namespace holdfast::engine

@@ -232,7 +232,7 @@ void WaitQueue::Expire(Waiter& waiter) {
     Respond(waiter, StatusOf(*waiter.key->requests().last_failure));
   } else if (IsInGrace(waiter, ctx_)) {
     Respond(waiter, ctx_.InGrace());
-  } else if (!IsKnownTaken(*waiter.key, ctx_.now)) {
+  } else if (!IsKnownTaken(*waiter.key, ctx_.now) && !IsContended(*waiter.key, ctx_.now)) {
     Respond(waiter, NoResponse());
   } else {
     Respond(waiter, Refusal(waiter, NotAcquiredReason::kWaitExpired));

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "src/store/postgres/schema.h"
 #include "src/store/versioned/news_codec.h"
 
@@ -55,6 +56,11 @@ struct WriteColumns {
       events.resize(names.size());
       events.back() = change.news;
     }
+    if (!change.unconcerned.empty()) {
+      unconcerned.resize(names.size());
+      for (const SharedText& daemon : change.unconcerned)
+        absl::StrAppend(&unconcerned.back(), daemon, " ");
+    }
     for (const versioned::Owner& owner : change.owners) {
       tokens.push_back(owner.token);
       leases_ms.push_back(CeilMillis(owner.lease));
@@ -65,12 +71,21 @@ struct WriteColumns {
     first_owner.push_back(std::ssize(tokens) + 1);
   }
 
+  // The procedure's signature is fixed, so they follow the events, where older routines ignore
+  // them.
+  void AppendUnconcerned() {
+    if (unconcerned.empty()) return;
+    events.resize(names.size());
+    events.insert(events.end(), unconcerned.begin(), unconcerned.end());
+  }
+
   std::vector<absl::string_view> names, values;
   std::vector<int64_t> expected, keep_ms, new_owner, tokens, leases_ms;
   std::vector<int64_t> first_owner = {1};
   // These end with their last element that is set.
   std::vector<absl::string_view> events;
   std::vector<int64_t> confirmed;
+  std::vector<std::string> unconcerned;
 };
 
 }  // namespace
@@ -171,6 +186,7 @@ Statement Exchange::TakeWrites(int64_t unix_ms) {
   batch_.writes.sort([](const Write& one, const Write& other) { return one.name < other.name; });
   WriteColumns writes;
   for (const Write& write : batch_.writes) writes.Add(write.name, write.change);
+  writes.AppendUnconcerned();
   const bool knows_audience = std::ranges::all_of(batch_.writes, &Write::knew_audience);
   Registration& own = registration_;
   ++own.serial;

@@ -236,6 +236,8 @@ void Redlock::OnMemberEvent(size_t member, StoreEvent event) {
       return watches_.OnWatchEvent(member, std::move(event));
     case StoreEvent::Kind::kAudience:
       return notifications_.UpdateAudience();
+    case StoreEvent::Kind::kContended:
+      return;
   }
 }
 

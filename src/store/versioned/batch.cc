@@ -120,6 +120,7 @@ BatchResult ApplyBatch(const KeyName& name, const KeyState& before,
   if (const table::KeyRecord* record = table.Find(name)) result.state.record = *record;
   result.state.line = table.lines().LineOf(name);
   result.state.passed_over = PassedOver(table.lines(), result.state.line);
+  result.state.paused_until = before.paused_until;
   result.freed = table.TakeFreed();
   result.news = table.news().Take();
   result.new_tokens = tokens.any_used();

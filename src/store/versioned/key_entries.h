@@ -22,6 +22,7 @@
 #include "src/base/limits.h"
 #include "src/base/names.h"
 #include "src/store/versioned/batch.h"
+#include "src/store/versioned/contention.h"
 #include "src/store/versioned/record_service.h"
 #include "src/store/versioned/state_codec.h"
 
@@ -38,11 +39,14 @@ struct KeyEntry {
   bool wrong_type = false;  // the record is not a lock that this release can read
 
   std::deque<QueuedRequest> waiting;
-  std::vector<QueuedRequest> running;  // empty: idle
+  std::vector<QueuedRequest> running;  // empty: idle, or delayed (contention.h)
   Version based_on;                    // the version to which the running batch was applied
   BatchResult result;                  // of that batch; not valid until the service confirms it
   Moments result_moments;
-  int tries = 0;            // how many conflicts the running batch has had
+  Contention contention;
+  absl::Duration pause_to_write = {};  // another daemon has asked for it
+  bool result_pauses = false;          // `result` begins that pause
+  uint64_t versions_seen = 0;
   uint64_t read = 0;        // the id of the read that will confirm the result; 0: none
   bool one_by_one = false;  // the whole batch made the record too large, so requests run singly
   // The service has refused a new owner, because an application's transaction pins the key.
@@ -54,6 +58,9 @@ struct KeyEntry {
   bool watched = false;             // the service reports changes of the record
   bool tracked = false;             // a client watches the key, so expiries must be reported
   std::vector<SharedText> granted;  // the live holds that were granted through this daemon
+
+  // When to wake the waiters although it is other daemons' turn, because those may be dead.
+  BootTime wake_at = BootTime::Infinite();
 
   // When to drop expired holds, or to forget the entry.
   BootTime alarm = BootTime::Infinite();

@@ -93,6 +93,8 @@ struct Change {
   bool new_owner = false;
   // Set if a renewal depends on it. A slow service defers other work to respond by then.
   BootTime due = BootTime::Infinite();
+  // Watching daemons, by the names of their heartbeats, that may learn of this write a second late.
+  std::vector<SharedText> unconcerned = {};
   bool renews() const { return !due.is_infinite(); }
 };
 
@@ -157,6 +159,9 @@ class RecordService {
   // Reads the record, and reports each later change with OnRecordChanged until Unwatch.
   virtual void Watch(const KeyName& name, OnReply on_reply) = 0;
   virtual void Unwatch(const KeyName& name) = 0;
+  // A hint for a service in which each report costs a request: changes of this watched record need
+  // not be reported before `time` has passed. It replaces an earlier hint.
+  virtual void DeferChanges(const KeyName& /*name*/, absl::Duration /*time*/) {}
   // Lists up to limits::kKeysPerListStep records of `ns` whose keys begin with `prefix`, in any
   // order. `cursor` is empty for the first page, and then the previous page's `next_cursor`.
   virtual void List(const std::string& ns, const std::string& prefix, const std::string& cursor,

@@ -6,17 +6,20 @@
 #include <variant>
 
 #include "absl/container/btree_map.h"
+#include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
 #include "src/base/limits.h"
 #include "src/store/reconnector.h"
 #include "src/store/table/record_rules.h"
 #include "src/store/versioned/batch_tokens.h"
 #include "src/store/versioned/news_codec.h"
+#include "src/store/versioned/wakeups.h"
 
 namespace holdfast::versioned {
 namespace {
 
-constexpr size_t kMaxBatchSize = 64;
+// More than the engine has in flight for a key, apart from renewals.
+constexpr size_t kMaxBatchSize = 256;
 // Each conflict means that another daemon has written, so the key still makes progress.
 constexpr int kMaxTries = 1'000;
 // Every change rewrites the whole record, and ZooKeeper keeps its last 500 transactions on the
@@ -31,6 +34,13 @@ constexpr int kWritesPerLease = 15;
 constexpr absl::Duration kFirstPinnedRetry = absl::Milliseconds(10);
 constexpr absl::Duration kLongestPinnedRetry = absl::Milliseconds(250);
 
+// A key counts as busy once its entry has had this many versions.
+constexpr uint64_t kVersionsOfBusyKey = 16;
+// How long a free permit is left to the daemons whose turn it is.
+constexpr absl::Duration kWakeOutOfTurnAfter = absl::Milliseconds(250);
+// The daemons in front may leave the queue all at once.
+constexpr absl::Duration kLongestDeferral = absl::Milliseconds(100);
+
 // Whether the request comes from a daemon whose client relies on the hold.
 bool Confirms(const QueuedRequest& queued, const SharedText& hold_id) {
   const auto* renew = std::get_if<RenewOp>(&queued.request.op);
@@ -38,14 +48,6 @@ bool Confirms(const QueuedRequest& queued, const SharedText& hold_id) {
   return renew != nullptr
              ? renew->hold.hold_id == hold_id
              : acquire != nullptr && acquire->passes_grace() && acquire->hold.hold_id == hold_id;
-}
-
-const table::HoldRecord* FindHold(const KeyState& state, const SharedText& hold_id) {
-  if (!state.record.has_value()) return nullptr;
-  for (const table::HoldRecord& hold : state.record->holds) {
-    if (hold.hold_id == hold_id) return &hold;
-  }
-  return nullptr;
 }
 
 bool IsRenewal(const QueuedRequest& queued) {
@@ -58,23 +60,74 @@ BootTime RenewalDue(const KeyEntry& entry, BootTime now) {
   BootTime due = BootTime::Infinite();
   for (const QueuedRequest& queued : entry.running) {
     const auto* renew = std::get_if<RenewOp>(&queued.request.op);
-    if (renew != nullptr) due = std::min(due, entry.tries > 0 ? now : now + renew->lease / 6);
+    if (renew != nullptr)
+      due = std::min(due, entry.contention.conflicts() > 0 ? now : now + renew->lease / 6);
   }
   const auto is_kept = [&](const SharedText& id) {
-    return FindHold(entry.result.state, id) != nullptr;
+    return entry.result.state.FindHold(id) != nullptr;
   };
   return due.is_infinite() && std::ranges::any_of(entry.granted, is_kept) ? now : due;
 }
 
 bool CanAddRenewal(const KeyEntry& entry) {
-  return !entry.one_by_one && entry.running.size() + entry.waiting.size() < kTokensPerWrite &&
-         std::ranges::any_of(entry.waiting, IsRenewal) &&
+  return !entry.one_by_one && std::ranges::any_of(entry.waiting, IsRenewal) &&
          std::ranges::none_of(entry.running, IsRenewal);
 }
 
 void ReturnToWaiting(KeyEntry& entry) {
   for (; !entry.running.empty(); entry.running.pop_back()) {
     entry.waiting.push_front(std::move(entry.running.back()));
+  }
+}
+
+// Renewals and releases need no token, so they pass other owners' attempts that wait for one.
+void AddOvertakers(KeyEntry& entry) {
+  absl::flat_hash_set<SharedText> passed;
+  for (size_t i = 0;
+       i < std::min(entry.waiting.size(), kMaxBatchSize) && entry.running.size() < kMaxBatchSize;) {
+    QueuedRequest& next = entry.waiting[i];
+    const HoldRef* const hold = std::visit(
+        [](const auto& op) -> const HoldRef* {
+          if constexpr (requires { op.hold; }) return &op.hold;
+          return nullptr;
+        },
+        next.request.op);
+    if (std::holds_alternative<ForceOp>(next.request.op)) return;
+    if (hold == nullptr || next.followed || std::holds_alternative<AcquireOp>(next.request.op) ||
+        passed.contains(hold->owner)) {
+      if (hold != nullptr) passed.insert(hold->owner);
+      ++i;
+    } else {
+      entry.running.push_back(std::move(next));
+      entry.waiting.erase(entry.waiting.begin() + static_cast<std::ptrdiff_t>(i));
+    }
+  }
+}
+
+// Starts as many of the waiting requests as one write can serve.
+void FillBatch(KeyEntry& entry) {
+  int64_t tokens = 0;
+  bool has_token = false;  // one is counted for the attempts since the last other request
+  while (!entry.waiting.empty()) {
+    QueuedRequest& next = entry.waiting.front();
+    // An acquire that follows a release must be in the same batch, so the release counts for it.
+    const bool follows = !entry.running.empty() && entry.running.back().followed;
+    const auto* const acquire = std::get_if<AcquireOp>(&next.request.op);
+    const bool may_begin = acquire != nullptr && acquire->is<operation::Acquire>();
+    // Of several mutexes or readers in a row, at most one begins an ownership.
+    const bool needs_token =
+        next.followed || (may_begin && !follows && (acquire->mode == Mode::kPermit || !has_token));
+    if (!follows && entry.running.size() >= kMaxBatchSize) break;
+    if (needs_token && tokens++ == kTokensPerWrite) break;
+    has_token = may_begin || (has_token && acquire != nullptr && acquire->attempt() != nullptr);
+    entry.running.push_back(std::move(next));
+    entry.waiting.pop_front();
+    if (entry.one_by_one) break;
+  }
+  if (entry.one_by_one) {
+    entry.running.back().followed = false;
+  } else {
+    AddOvertakers(entry);
   }
 }
 
@@ -101,26 +154,26 @@ size_t HoldCount(const KeyState& state) {
   return state.record.has_value() ? state.record->holds.size() : 0;
 }
 
-// Whether a new owner could join the current holders.
-bool CanBeJoined(const KeyState& state, BootTime now) {
-  return state.record.has_value() && !state.record->holds.empty() &&
-         table::HasRoom(*state.record, state.record->mode) && state.record->writer_until <= now;
+bool NeedsWrite(const KeyEntry& entry) {
+  const bool leftover = entry.result.state.empty() && entry.version.exists();
+  return !entry.wrong_type &&
+         (entry.result.new_tokens || leftover || !(entry.result.state == entry.state));
 }
 
-// Whether an entry has left the wait queue, so that it may be another waiter's turn.
-bool HasAdvanced(const table::KeyLines::Line& before, const table::KeyLines::Line& after) {
-  const auto place = &table::QueueEntry::place;
-  return std::ranges::mismatch(before, after, {}, place, place).in1 != before.end();
-}
-
-// Whether a waiter may get the key now, and could not before.
-bool ShouldWakeWaiters(const KeyState& before, const KeyState& after, BootTime now) {
-  if (!after.record.has_value()) return true;
-  const bool has_room = table::HasRoom(*after.record, after.record->mode);
-  if (has_room && HasAdvanced(before.line, after.line)) return true;
-  if (after.record->holds.empty()) return !after.record->reserved.empty();
-  return CanBeJoined(after, now) &&
-         (!CanBeJoined(before, now) || before.record->holds.size() != after.record->holds.size());
+// The daemons that need not learn of the running batch at once. A waiting daemon may be a holder
+// too, and all count a lease from when they see its renewal.
+std::vector<SharedText> UnconcernedDaemons(const KeyEntry& entry) {
+  const auto concerns_all = [&](const QueuedRequest& queued) {
+    const auto& op = queued.request.op;
+    if (const auto* release = std::get_if<ReleaseOp>(&op)) {
+      return std::ranges::count(entry.granted, release->hold.hold_id) == 0;
+    }
+    if (const auto* acquire = std::get_if<AcquireOp>(&op)) return acquire->attempt() == nullptr;
+    return IsRenewal(queued) || std::holds_alternative<ForceOp>(op);
+  };
+  if (entry.result.state.line.empty() || std::ranges::any_of(entry.running, concerns_all))
+    return {};
+  return LaterDaemons(entry.result.state);
 }
 
 }  // namespace
@@ -134,7 +187,11 @@ RequestRunner::RequestRunner(RecordService* service, KeyEntries* entries, Heartb
       notifier_(*notifier),
       clock_(clock),
       wall_clock_(wall_clock),
-      new_tag_([last = first_tag]() mutable { return last == UINT64_MAX ? last = 1 : ++last; }) {}
+      new_tag_([last = first_tag]() mutable { return last == UINT64_MAX ? last = 1 : ++last; }),
+      random_(first_tag),
+      pause_requests_(service, [this](const KeyName& name, absl::Duration length) {
+        OnPauseRequest(name, length);
+      }) {}
 
 CodecTime RequestRunner::CodecNow() const {
   return {clock_->Now(), wall_clock_ != nullptr ? wall_clock_->UnixMillis() : 0};
@@ -147,26 +204,7 @@ void RequestRunner::Run(KeyEntry& entry) {
     ReturnToWaiting(entry);
   }
   if (!entry.running.empty() || entry.waiting.empty()) return;
-  int64_t tokens = 0;
-  bool has_token = false;  // one is counted for the attempts since the last other request
-  while (!entry.waiting.empty()) {
-    QueuedRequest& next = entry.waiting.front();
-    // An acquire that follows a release must be in the same batch, so the release counts for it.
-    const bool follows = !entry.running.empty() && entry.running.back().followed;
-    const auto* const acquire = std::get_if<AcquireOp>(&next.request.op);
-    const bool may_begin = acquire != nullptr && acquire->is<operation::Acquire>();
-    // Of several mutexes or readers in a row, at most one begins an ownership.
-    const bool needs_token =
-        next.followed || (may_begin && !follows && (acquire->mode == Mode::kPermit || !has_token));
-    if (!follows && entry.running.size() >= kMaxBatchSize) break;
-    if (needs_token && tokens++ == kTokensPerWrite) break;
-    has_token = may_begin || (has_token && acquire != nullptr && acquire->attempt() != nullptr);
-    entry.running.push_back(std::move(next));
-    entry.waiting.pop_front();
-    if (entry.one_by_one) break;
-  }
-  if (entry.one_by_one) entry.running.back().followed = false;
-  entry.tries = 0;
+  FillBatch(entry);
   entry.pinned = false;
   Try(entry, /*fresh=*/false);
 }
@@ -179,8 +217,7 @@ bool RequestRunner::IsWatchedHere(const KeyName& name) const {
   return std::ranges::any_of(watches_, [&](const WatchOp& watch) { return watch.Covers(name); });
 }
 
-void RequestRunner::Try(KeyEntry& entry, bool fresh) {
-  const BootTime now = clock_->Now();
+void RequestRunner::Apply(KeyEntry& entry, BootTime now) {
   // A daemon sends heartbeats only while it has waiters, so its queue entry can arrive first.
   const auto is_alive = [&](const table::QueueEntry& waiter) {
     return heartbeats_.IsAlive(waiter.place.daemon, now) || now - waiter.since < kHeartbeatTimeout;
@@ -199,9 +236,22 @@ void RequestRunner::Try(KeyEntry& entry, bool fresh) {
       return std::ranges::count(entry.state.line, waiter.place, &table::QueueEntry::place) == 0;
     });
   }
-  const bool leftover = entry.result.state.empty() && entry.version.exists();
-  const bool changed = entry.result.new_tokens || leftover || !(entry.result.state == entry.state);
-  if (changed && !entry.wrong_type) return Write(entry);
+  // Another daemon may have served the same request.
+  if (now + entry.pause_to_write * 3 / 4 < entry.state.paused_until) entry.pause_to_write = {};
+  entry.result_pauses = entry.pause_to_write > absl::ZeroDuration();
+  if (entry.result_pauses) entry.result.state.paused_until = now + entry.pause_to_write;
+}
+
+void RequestRunner::Try(KeyEntry& entry, bool fresh) {
+  Apply(entry, clock_->Now());
+  // Requests that have arrived meanwhile share a write that has to be made anyway.
+  if (fresh && !entry.waiting.empty() && NeedsWrite(entry)) {
+    ReturnToWaiting(entry);
+    FillBatch(entry);
+    Apply(entry, clock_->Now());
+    fresh = NeedsWrite(entry);  // the state was read before they arrived
+  }
+  if (NeedsWrite(entry)) return WriteOrDelay(entry, fresh);
   if (entry.result.news.empty()) return Confirm(entry, fresh);
   service_->Publish(EncodeNews(std::exchange(entry.result.news, {})),
                     [this, &entry, fresh](const Reply& reply) {
@@ -226,14 +276,76 @@ bool RequestRunner::DefersQueueing(const KeyEntry& entry, BootTime now) const {
 }
 
 void RequestRunner::Confirm(KeyEntry& entry, bool fresh) {
-  if (fresh) return Deliver(entry);
+  fresh ? Deliver(entry) : Read(entry, /*confirms=*/true);
+}
+
+void RequestRunner::Read(KeyEntry& entry, bool confirms) {
   entry.read = ++reads_;
-  service_->Read(entry.name, [this, name = entry.name, read = entry.read](const Reply& reply) {
-    KeyEntry* const found = entries_.Find(name);
-    if (found == nullptr || found->read != read) return;
-    found->read = 0;
-    OnRead(*found, reply);
-  });
+  service_->Read(entry.name,
+                 [this, name = entry.name, read = entry.read, confirms](const Reply& reply) {
+                   KeyEntry* const found = entries_.Find(name);
+                   if (found == nullptr || found->read != read) return;
+                   found->read = 0;
+                   if (reply.kind == Reply::Kind::kFailed) return Refuse(*found, reply.failure);
+                   if (confirms && reply.now.version == found->based_on) return Deliver(*found);
+                   Learn(*found, reply.now);
+                   Try(*found, /*fresh=*/true);
+                 });
+}
+
+void RequestRunner::WriteOrDelay(KeyEntry& entry, bool fresh) {
+  const BootTime now = clock_->Now();
+  const Contention::Write write{.requests = entry.running,
+                                .before = entry.state,
+                                .result = entry.result,
+                                .daemon = heartbeats_.own(),
+                                .is_fresh = fresh,
+                                .is_busy_key = entry.versions_seen >= kVersionsOfBusyKey,
+                                .round_trip = write_time_};
+  const Contention::Delay delay = entry.contention.DelayOf(write, now, random_());
+  if (delay.read_first) return Read(entry, /*confirms=*/false);
+  if (delay.until > now || (fresh && (!entry.state.empty() || entry.contention.conflicts() > 1))) {
+    notifier_.Emit(
+        {StoreEvent::Kind::kContended, entry.name, std::max(delay.until, now) - now, ""});
+  }
+  if (delay.until > now) {
+    timers_.insert({delay.until, entry.name});
+    return ReturnToWaiting(entry);
+  }
+  if (const auto length = entry.contention.NoteWrite(write, now)) {
+    pause_requests_.Ask(entry.name, *length);
+  }
+  Write(entry);
+}
+
+void RequestRunner::OnPauseRequest(const KeyName& name, absl::Duration length) {
+  KeyEntry& entry = entries_.FindOrAdd(name);
+  entry.pause_to_write = std::max(entry.pause_to_write, length);
+  entry.waiting.push_back({{.id = 0, .op = InspectOp{name}}});
+  Run(entry);
+}
+
+void RequestRunner::OnTimer() {
+  const BootTime now = clock_->Now();
+  while (next_timer() <= now) {
+    KeyEntry* const entry = entries_.Find(timers_.begin()->second);
+    timers_.erase(timers_.begin());
+    if (entry == nullptr) continue;
+    if (entry->wake_at <= now) {
+      entry->wake_at = BootTime::Infinite();
+      if (entry->subscribed) notifier_.Wake(entry->name, "");
+    }
+    Run(*entry);
+  }
+}
+
+void RequestRunner::OnServiceDown(const StoreFailure& failure) {
+  for (const auto& [at, name] : std::exchange(timers_, {})) {
+    KeyEntry* const entry = entries_.Find(name);
+    if (entry == nullptr) continue;
+    entry->wake_at = BootTime::Infinite();
+    if (entry->running.empty() && !entry->waiting.empty()) Refuse(*entry, failure);
+  }
 }
 
 void RequestRunner::Write(KeyEntry& entry) {
@@ -243,7 +355,8 @@ void RequestRunner::Write(KeyEntry& entry) {
   entry.result_moments = entry.moments;
   // A key that was acquired and released in one batch is still written, because its token needs the
   // revision of a write.
-  if (!entry.result.state.empty() || entry.result.new_tokens) {
+  if (!entry.result.state.empty() || entry.result.new_tokens ||
+      now < entry.result.state.paused_until) {
     change.value = EncodeState(entry.result.state, CodecNow(), entry.result_moments, new_tag_);
     change.keep = KeepFor(entry.result.state, now);
   }
@@ -266,6 +379,7 @@ void RequestRunner::Write(KeyEntry& entry) {
   change.new_owner =
       entry.result.new_tokens || !std::ranges::includes(OwnersOf(entry.state, now), change.owners,
                                                         {}, &Owner::token, &Owner::token);
+  change.unconcerned = UnconcernedDaemons(entry);
   service_->Commit(std::move(change), [this, &entry, now](const Reply& reply) {
     written_at_ = clock_->Now();
     write_time_ = reply.kind == Reply::Kind::kFailed ? absl::ZeroDuration() : written_at_ - now;
@@ -275,9 +389,12 @@ void RequestRunner::Write(KeyEntry& entry) {
 
 void RequestRunner::OnWritten(KeyEntry& entry, const Reply& reply) {
   if (reply.kind == Reply::Kind::kFailed) return Refuse(entry, reply.failure);
-  if (reply.kind == Reply::Kind::kConflict) return OnOutdated(entry, reply.now);
+  if (reply.kind == Reply::Kind::kConflict) return OnConflict(entry, reply.now);
   if (reply.kind == Reply::Kind::kPinned) return OnPinned(entry);
   if (entry.result.new_tokens) entry.pinned_retry = {};
+  if (entry.result_pauses) entry.pause_to_write = {};
+  pause_requests_.NoteWrite(entry.name, entry.contention.conflicts() > 0, written_at_);
+  ++entry.versions_seen;
   const int64_t revision = reply.now.version.revision;
   revision_ = std::max(revision_, revision);
   SetTokens(entry.result.state, revision);
@@ -301,19 +418,10 @@ void RequestRunner::OnPinned(KeyEntry& entry) {
   Try(entry, /*fresh=*/true);
 }
 
-void RequestRunner::OnRead(KeyEntry& entry, const Reply& reply) {
-  if (reply.kind == Reply::Kind::kFailed) return Refuse(entry, reply.failure);
-  if (reply.now.version == entry.based_on) return Deliver(entry);
-  OnOutdated(entry, reply.now);
-}
-
-void RequestRunner::OnOutdated(KeyEntry& entry, const Snapshot& now) {
+void RequestRunner::OnConflict(KeyEntry& entry, const Snapshot& now) {
   Learn(entry, now);
-  if (CanAddRenewal(entry)) {
-    ReturnToWaiting(entry);
-    return Run(entry);
-  }
-  if (++entry.tries == kMaxTries) {
+  entry.contention.NoteConflict(clock_->Now());
+  if (entry.contention.conflicts() == kMaxTries) {
     return Refuse(entry, {.kind = StoreFailureKind::kRefused,
                           .maybe_applied = false,
                           .message = "too many conflicting writes to the key"});
@@ -331,23 +439,44 @@ void RequestRunner::Learn(KeyEntry& entry, const Snapshot& now) {
   if (state.has_value()) entry.state = *std::move(state);
   entry.version = now.version;
   entry.as_of = now.as_of;
+  ++entry.versions_seen;
   // Starts the heartbeat timeout of each waiter's daemon.
   for (const auto& waiter : entry.state.line)
     heartbeats_.IsAlive(waiter.place.daemon, clock_->Now());
   NotifyOfChange(entry, before);
 }
 
-void RequestRunner::NotifyOfChange(const KeyEntry& entry, const KeyState& before) {
+void RequestRunner::WakeInTurn(KeyEntry& entry, const KeyState& before) {
+  const BootTime now = clock_->Now();
   const KeyState& after = entry.state;
-  if (entry.subscribed && ShouldWakeWaiters(before, after, clock_->Now())) {
-    const bool kept = after.record.has_value() && after.record->holds.empty();
-    notifier_.Wake(entry.name, kept ? after.record->reserved : "");
+  const std::vector<SharedText> later = LaterDaemons(after);
+  const auto own = std::find(later.begin(), later.end(), heartbeats_.own());
+  // Each daemon in front needs a claim and a release.
+  const int64_t in_front = own != later.end() && entry.granted.empty() ? own - later.begin() : 0;
+  service_->DeferChanges(entry.name, std::min(2 * in_front * write_time_, kLongestDeferral));
+
+  const bool has_room =
+      after.record.has_value() && table::HasRoom(*after.record, after.record->mode);
+  const bool owed = has_room && !entry.wake_at.is_infinite();
+  const bool wakes = owed || ShouldWakeWaiters(before, after, now);
+  if (wakes && has_room && own != later.end()) {
+    entry.wake_at = std::min(entry.wake_at, now + kWakeOutOfTurnAfter);
+    timers_.insert({entry.wake_at, entry.name});
+    return;
   }
+  entry.wake_at = BootTime::Infinite();
+  const bool kept = after.record.has_value() && after.record->holds.empty();
+  if (wakes) notifier_.Wake(entry.name, kept ? after.record->reserved : "");
+}
+
+void RequestRunner::NotifyOfChange(KeyEntry& entry, const KeyState& before) {
+  const KeyState& after = entry.state;
+  if (entry.subscribed) WakeInTurn(entry, before);
   // The running batch may itself have ended the holds.
   if (!entry.running.empty()) return;
   for (const SharedText& hold_id : entry.granted) {
-    const table::HoldRecord* const was = FindHold(before, hold_id);
-    const table::HoldRecord* const is = FindHold(after, hold_id);
+    const table::HoldRecord* const was = before.FindHold(hold_id);
+    const table::HoldRecord* const is = after.FindHold(hold_id);
     if (was == nullptr || (is != nullptr && is->max_hold_end >= was->max_hold_end)) continue;
     StoreEvent event;
     event.kind = StoreEvent::Kind::kForced;
@@ -364,6 +493,7 @@ void RequestRunner::Deliver(KeyEntry& entry) {
       report->pinned = std::ranges::any_of(entry.running, &QueuedRequest::pinned);
   }
   entry.running.clear();
+  entry.contention = {};
   NoteGranted(entry);
   const BatchResult result = std::exchange(entry.result, {});
   for (const StoreReply& reply : result.replies) notifier_.Respond(reply.id, reply.result);
@@ -387,7 +517,7 @@ void RequestRunner::NoteGranted(KeyEntry& entry) {
     }
   }
   std::erase_if(entry.granted, [&](const SharedText& hold_id) {
-    return FindHold(entry.state, hold_id) == nullptr;
+    return entry.state.FindHold(hold_id) == nullptr;
   });
 }
 
@@ -408,6 +538,8 @@ void RequestRunner::WatchRecord(KeyEntry& entry) {
 void RequestRunner::Refuse(KeyEntry& entry, const StoreFailure& failure) {
   std::vector<QueuedRequest> refused = std::exchange(entry.running, {});
   entry.result = {};
+  entry.contention = {};
+  entry.pause_to_write = {};
   // The waiting requests would fail too.
   if (failure.kind == StoreFailureKind::kUnreachable) {
     std::move(entry.waiting.begin(), entry.waiting.end(), std::back_inserter(refused));

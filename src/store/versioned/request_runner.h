@@ -3,17 +3,20 @@
 // Runs the requests of the versioned store (versioned_store.h), in batches for each key. It applies
 // a batch to the cached state, writes the result with compare-and-swap, and starts over if another
 // daemon has written first. No response is delivered before the service has accepted the write, or
-// a read has confirmed the cached state.
+// a read has confirmed the cached state. contention.h says when a write waits for other daemons.
 #pragma once
 
 #include <functional>
+#include <random>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "absl/container/btree_set.h"
 #include "src/store/store.h"
 #include "src/store/versioned/heartbeats.h"
 #include "src/store/versioned/key_entries.h"
+#include "src/store/versioned/pause_requests.h"
 
 namespace holdfast::versioned {
 
@@ -51,6 +54,14 @@ class RequestRunner {
   void WatchRecord(KeyEntry& entry);
   CodecTime CodecNow() const;
 
+  // Call OnTimer then, for the delayed batches and wake-ups.
+  BootTime next_timer() const {
+    return timers_.empty() ? BootTime::Infinite() : timers_.begin()->first;
+  }
+  void OnTimer();
+  // Fails the delayed requests, as the service has failed those in flight.
+  void OnServiceDown(const StoreFailure& failure);
+
   // Returns the greatest revision that was seen so far, and starts again from `revision`.
   int64_t ExchangeRevision(int64_t revision) { return std::exchange(revision_, revision); }
   void set_grace_until(BootTime until) { grace_until_ = until; }
@@ -64,20 +75,24 @@ class RequestRunner {
  private:
   // `fresh`: the state was read after the running requests arrived.
   void Try(KeyEntry& entry, bool fresh);
+  void Apply(KeyEntry& entry, BootTime now);
+  void WriteOrDelay(KeyEntry& entry, bool fresh);
   void Write(KeyEntry& entry);
+  void OnPauseRequest(const KeyName& name, absl::Duration length);
   // Each new entry in the wait queue can make the holder's renewal conflict, which costs it a round
   // trip. On a slow service it has none to spare, so waiters queue with a later attempt.
   bool DefersQueueing(const KeyEntry& entry, BootTime now) const;
   // For a batch that changes nothing. Its responses are valid if the cached state is current.
   void Confirm(KeyEntry& entry, bool fresh);
+  // Reads the record, and applies the batch again, unless it only needed that confirmation.
+  void Read(KeyEntry& entry, bool confirms);
   void OnWritten(KeyEntry& entry, const Reply& reply);
+  void OnConflict(KeyEntry& entry, const Snapshot& now);
   // An application's transaction blocks a new owner. Repeats the batch without one, so that its
   // releases and renewals still happen.
   void OnPinned(KeyEntry& entry);
-  void OnRead(KeyEntry& entry, const Reply& reply);
-  // The cached state was stale, so the batch is applied again.
-  void OnOutdated(KeyEntry& entry, const Snapshot& now);
-  void NotifyOfChange(const KeyEntry& entry, const KeyState& before);
+  void NotifyOfChange(KeyEntry& entry, const KeyState& before);
+  void WakeInTurn(KeyEntry& entry, const KeyState& before);
   void Deliver(KeyEntry& entry);
   void Refuse(KeyEntry& entry, const StoreFailure& failure);
   void NoteGranted(KeyEntry& entry);
@@ -89,6 +104,9 @@ class RequestRunner {
   const Clock* const clock_;
   const WallClock* const wall_clock_;
   const std::function<uint64_t()> new_tag_;
+  std::minstd_rand random_;
+  PauseRequests pause_requests_;
+  absl::btree_set<std::pair<BootTime, KeyName>> timers_;  // some may have nothing left to do
   std::vector<WatchOp> watches_;
   bool watched_elsewhere_ = false;
   absl::Duration write_time_;  // of the last write

@@ -143,7 +143,7 @@ table::KeyRecord ReadRecord(const stored::Record& from, int64_t revision, Reader
   return record;
 }
 
-void WriteWaitQueue(const KeyState& state, BootTime now, stored::Record& to) {
+void WriteWaitQueue(const KeyState& state, BootTime now, Writer& times, stored::Record& to) {
   absl::flat_hash_map<SharedText, uint32_t> indexes;
   const auto index_of = [&](const SharedText& daemon) {
     const auto [it, is_new] = indexes.try_emplace(daemon, static_cast<uint32_t>(indexes.size()));
@@ -156,16 +156,25 @@ void WriteWaitQueue(const KeyState& state, BootTime now, stored::Record& to) {
     waiter.set_daemon(index_of(state.line[i].place.daemon));
     waiter.set_number(state.line[i].place.number);
     waiter.set_waited_ms(absl::ToInt64Milliseconds(now - state.line[i].since));
+    if (i == 0 || state.line[i].place.number == 0) {
+      times.Set(state.line[i].since, waiter.mutable_since());
+    }
   }
   for (const SharedText& daemon : state.passed_over) to.add_passed_over(index_of(daemon));
 }
 
-bool ReadWaitQueue(const stored::Record& from, BootTime seen, KeyState& state) {
+bool ReadWaitQueue(const stored::Record& from, BootTime seen, Reader& times, KeyState& state) {
   const auto count = static_cast<uint32_t>(from.daemons_size());
   for (const stored::QueueEntry& waiter : from.line()) {
     if (waiter.daemon() >= count || waiter.waited_ms() < 0) return false;
     state.line.push_back({{from.daemons(static_cast<int>(waiter.daemon())), waiter.number()},
-                          seen - absl::Milliseconds(waiter.waited_ms())});
+                          waiter.has_since() ? times.Get(waiter.since())
+                                             : seen - absl::Milliseconds(waiter.waited_ms())});
+  }
+  // Each time is an upper bound, so it bounds those in front of it too. That keeps their order.
+  BootTime latest = seen;
+  for (size_t i = state.line.size(); i-- > 0;) {
+    latest = state.line[i].since = std::min(state.line[i].since, latest);
   }
   for (const uint32_t index : from.passed_over()) {
     if (index >= count) return false;
@@ -175,6 +184,14 @@ bool ReadWaitQueue(const stored::Record& from, BootTime seen, KeyState& state) {
 }
 
 }  // namespace
+
+const table::HoldRecord* KeyState::FindHold(const SharedText& hold_id) const {
+  if (!record.has_value()) return nullptr;
+  for (const table::HoldRecord& hold : record->holds) {
+    if (hold.hold_id == hold_id) return &hold;
+  }
+  return nullptr;
+}
 
 // A wall clock can be set. So the service's counts only as far as the wall clocks of the writer and
 // the reader confirm it.
@@ -190,7 +207,8 @@ std::string EncodeState(const KeyState& state, CodecTime time, Moments& moments,
   stored::Record to;
   to.set_format(kFormat);
   if (state.record.has_value()) WriteRecord(*state.record, times, to);
-  WriteWaitQueue(state, time.now, to);
+  WriteWaitQueue(state, time.now, times, to);
+  if (state.paused_until > time.now) times.Set(state.paused_until, to.mutable_paused_until());
   to.set_written_unix_ms(time.unix_millis);
   moments = times.Take();
   return to.SerializeAsString();
@@ -212,7 +230,8 @@ std::optional<KeyState> DecodeState(const Snapshot& snapshot, CodecTime time, Mo
     state.record = ReadRecord(from, snapshot.version.revision, times);
     if (!table::IsInRange(*state.record, time.now)) return std::nullopt;
   }
-  if (!ReadWaitQueue(from, time.now - age, state)) return std::nullopt;
+  if (!ReadWaitQueue(from, time.now - age, times, state)) return std::nullopt;
+  state.paused_until = std::min(times.Get(from.paused_until()), time.now + kLongestPause);
   moments = times.Take();
   return state;
 }
@@ -235,7 +254,7 @@ absl::Duration KeepFor(const KeyState& state, BootTime now) {
     for (const BootTime kept : record.kept_permits) last = std::max(last, kept);
     for (const table::HoldRecord& hold : record.holds) last = std::max(last, table::EndOf(hold));
   }
-  return last - now;
+  return std::max(last, state.paused_until) - now;
 }
 
 }  // namespace holdfast::versioned

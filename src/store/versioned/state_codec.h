@@ -24,7 +24,10 @@ struct KeyState {
   std::optional<table::KeyRecord> record;  // unset if the key is free
   table::KeyLines::Line line;              // the wait queue
   std::vector<SharedText> passed_over;     // waiting daemons that did not claim the key
+  BootTime paused_until = {};              // contention.h; it does not keep a free key's record
 
+  // Null if there is none.
+  const table::HoldRecord* FindHold(const SharedText& hold_id) const;
   bool empty() const { return !record.has_value() && line.empty(); }
   friend bool operator==(const KeyState&, const KeyState&) = default;
 };
@@ -33,6 +36,8 @@ struct KeyState {
 inline constexpr size_t kMaxStateBytes = 1'000'000;
 // Further waiters are not stored, and join the queue with a later attempt.
 inline constexpr size_t kMaxStoredWaiters = 1'000;
+// Well below the time after which clients are told that the store is silent.
+inline constexpr absl::Duration kLongestPause = absl::Seconds(2);
 
 // The time of an encoding or decoding, on both of this machine's clocks.
 struct CodecTime {

@@ -299,6 +299,7 @@ void VersionedStore::OnServiceDown(const std::string& detail) {
   reading_heartbeats_ = false;
   watch_.Reset();
   entries_.OnServiceDown();
+  runner_.OnServiceDown(Unreachable(detail));
   EmitStatus(StoreEvent::Kind::kDown, detail);
 }
 
@@ -307,7 +308,8 @@ void VersionedStore::OnRecordChanged(const KeyName& name, Snapshot now) {
   KeyEntry* const found = entries_.Find(name);
   if (found == nullptr || !found->watched) return;
   runner_.Learn(*found, now);
-  entries_.KeepOrForget(*found);
+  // It may be a delayed batch's turn now.
+  found->idle() ? entries_.KeepOrForget(*found) : runner_.Run(*found);
 }
 
 // With a watch, the release finds the waiter in the known state, and does not conflict first.
@@ -338,7 +340,7 @@ void VersionedStore::ArmTimer() {
   if (timer_ == nullptr) return;
   const BootTime now = clock_->Now();
   BootTime next = up_ && needs_heartbeats() ? next_heartbeat_ : BootTime::Infinite();
-  next = std::min({next, watch_.next_refresh(), entries_.next_alarm()});
+  next = std::min({next, watch_.next_refresh(), entries_.next_alarm(), runner_.next_timer()});
   if (grace_.needs_timer())
     next = std::min(next, grace_.until() > now ? grace_.until() : now + kLongestTimer);
   if (!next.is_infinite()) timer_->Set(std::min(next - now, kLongestTimer));
@@ -364,6 +366,7 @@ void VersionedStore::OnTimer() {
     entry.waiting.push_back({{.id = 0, .op = InspectOp{entry.name}}, false});
     runner_.Run(entry);
   }
+  runner_.OnTimer();
   grace_.OnTimer();
   ExchangeHeartbeats(now);
   watch_.KeepListening(now);

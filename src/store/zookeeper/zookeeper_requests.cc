@@ -187,8 +187,27 @@ void ZooKeeperService::RemoveUnusedWatch(const std::string& path) {
     connection_.session()->RemoveWatch(path);
 }
 
+void ZooKeeperService::DeferChanges(const KeyName& name, absl::Duration time) {
+  const auto it = watched_.find(paths_.Record(name));
+  if (it != watched_.end()) it->second.deferred_until = clock_->Now() + time;
+}
+
+void ZooKeeperService::ReadDeferred() {
+  const BootTime now = clock_->Now();
+  while (!deferred_.empty() && deferred_.begin()->first <= now) {
+    OnRecordEvent(deferred_.extract(deferred_.begin()).value().second);
+  }
+  if (!deferred_.empty()) deferral_.Start(deferred_.begin()->first - now);
+  Flush();
+}
+
 void ZooKeeperService::OnRecordEvent(const std::string& path) {
-  if (!watched_.contains(path)) return;
+  const auto watched = watched_.find(path);
+  if (watched == watched_.end()) return;
+  if (const BootTime now = clock_->Now(); now < watched->second.deferred_until) {
+    deferred_.insert({watched->second.deferred_until, path});
+    return deferral_.Start(deferred_.begin()->first - now);
+  }
   ReadRecord(connection_.session(), path, true, [this, path](const Reply& reply) {
     const auto it = watched_.find(path);
     if (reply.kind == Reply::Kind::kFailed) return LoseSession();  // and the watch with it

@@ -47,6 +47,7 @@ ZooKeeperService::ZooKeeperService(const ZooKeeperUrl& url, const ZooKeeperServi
                   loop, this),
       upkeep_(loop, [this] { OnUpkeep(); }),
       late_flush_(loop, [this] { Flush(); }),
+      deferral_(loop, [this] { ReadDeferred(); }),
       reader_(&paths_) {}
 
 absl::Status ZooKeeperService::Start(versioned::ServiceListener* listener) {
@@ -60,6 +61,7 @@ void ZooKeeperService::Stop() {
   up_ = false;
   upkeep_.Stop();
   late_flush_.Stop();
+  deferral_.Stop();
   connection_.Stop();
   changes_.clear();
   reads_.clear();
@@ -143,6 +145,7 @@ void ZooKeeperService::OnDisconnected(const std::string& why) {
   upkeep_.Stop();
   reader_.End();
   watched_.clear();
+  deferred_.clear();
   publisher_.reset();
   listening_.clear();
   listeners_ = {};

@@ -40,6 +40,7 @@ class ZooKeeperService final : public versioned::RecordService, private Connecti
   void Read(const KeyName& name, versioned::OnReply on_reply) override;
   void Watch(const KeyName& name, versioned::OnReply on_reply) override;
   void Unwatch(const KeyName& name) override;
+  void DeferChanges(const KeyName& name, absl::Duration time) override;
   void List(const std::string& ns, const std::string& prefix, const std::string& cursor,
             std::function<void(versioned::Page)> on_page) override;
   void Publish(std::string news, versioned::OnReply on_reply) override;
@@ -68,6 +69,7 @@ class ZooKeeperService final : public versioned::RecordService, private Connecti
   struct Watched {
     KeyName name;
     versioned::Version reported = {};
+    BootTime deferred_until = {};
   };
 
   // What a new session finds out.
@@ -111,6 +113,7 @@ class ZooKeeperService final : public versioned::RecordService, private Connecti
                   const versioned::OnReply& on_reply);
   void RemoveUnusedWatch(const std::string& path);
   void OnRecordEvent(const std::string& path);
+  void ReadDeferred();
   versioned::Snapshot SnapshotOf(const std::string& data, const struct Stat& stat, BootTime asked);
   void StoreWatches(Session* session);
   void ReadListeners();
@@ -125,6 +128,7 @@ class ZooKeeperService final : public versioned::RecordService, private Connecti
   Connection connection_;
   UvTimer upkeep_;
   UvTimer late_flush_;
+  UvTimer deferral_;
 
   bool up_ = false;
   bool stopped_ = false;
@@ -140,7 +144,8 @@ class ZooKeeperService final : public versioned::RecordService, private Connecti
 
   // Of this session.
   RevisionAges ages_;
-  absl::flat_hash_map<std::string, Watched> watched_;  // by path
+  absl::flat_hash_map<std::string, Watched> watched_;    // by path
+  std::set<std::pair<BootTime, std::string>> deferred_;  // changed records, and when to read them
   EventReader reader_;
   std::optional<EventPublisher> publisher_;
   std::string listening_;  // this daemon's listener node; empty: not listening

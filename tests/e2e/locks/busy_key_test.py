@@ -2,16 +2,19 @@
 """Many callers on one key cost a distant store few round trips, for each lock type and on every shared store."""
 
 import itertools
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
 import pytest
 
 from framework.daemon import Daemon
+from framework.postgres_server import PostgresServer
 from framework.raw_session import RawSession
 from framework.requests import outcome
 from framework.store_link import StoreLink
 from framework.unary_client import UnaryClient
-from framework.waiting import TIMEOUT
+from framework.waiting import TIMEOUT, until
 
 CALLERS = 200
 # One request at a time would take CALLERS. This leaves room for the daemon's heartbeats on a slow machine.
@@ -85,3 +88,54 @@ def test_a_mutex_passes_on_in_order_however_many_wait_behind(far, ordering):
     _, round_trips = far.count(pass_on)
     assert not any(waiter.done() for waiter in waiters[handoffs:])
     assert round_trips <= handoffs + FEW
+
+
+@pytest.mark.parametrize("terms", [{"mode": "MODE_SHARED"}, {"mode": "MODE_PERMIT", "limit": 2}, {}], ids=["readers", "permits", "mutex"])
+def test_callers_at_a_near_daemon_do_not_starve_a_far_one(far, stack, terms):
+    if "limit" in terms and far.url.startswith("redlock"):
+        pytest.skip("Redlock has no semaphores")
+    near = stack.enter_context(RawSession(stack.enter_context(Daemon(far.url, "--no-grace")).address, ttl=TIMEOUT))
+    running, done = threading.Event(), threading.Event()
+
+    def call():
+        while not done.is_set():
+            near.release(near.acquire("{hot}", wait=TIMEOUT, **terms))
+            running.set()
+
+    pool = stack.enter_context(ThreadPoolExecutor(6))
+    stack.callback(done.set)
+    callers = [pool.submit(call) for _ in range(6)]
+    assert running.wait(TIMEOUT)
+    grants, acquiring = far.count(lambda: far.begin_acquires("{hot}", count=1, wait=TIMEOUT, **terms))
+    assert outcome(grants[0]) == "ACQUIRED"
+    _, releasing = far.count(lambda: far.begin_releases(grants))
+    done.set()
+    for caller in callers:
+        caller.result(TIMEOUT)
+    # A waiter for a permit may try in vain for a second.
+    assert acquiring <= 4 * FEW and releasing <= 2 * FEW, (acquiring, releasing)
+
+
+def test_postgres_notifies_only_the_daemon_whose_turn_it_is(stack):
+    server = stack.enter_context(PostgresServer())
+    daemons = [stack.enter_context(Daemon(server.url)) for _ in range(2)]
+    first, last = (stack.enter_context(RawSession(daemon.address, ttl=TIMEOUT)) for daemon in daemons)
+    fifo = {"wait": TIMEOUT, "ordering": "ORDERING_FIFO"}
+    hold = first.acquire("hot")
+    waiters = [first.begin_acquire("hot", **fifo) for _ in range(FEW)]
+    first.begin_acquire("hot", owner="answered-after-the-others", wait=0).result(TIMEOUT)
+    behind = last.begin_acquire("hot", **fifo)
+    until(lambda: server.sql("SELECT FROM holdfast.watches WHERE name = %s", b"default\0hot"), TIMEOUT, "the second daemon watches")
+    until(lambda: server.sql("SELECT count(heartbeat_name) FROM holdfast.sessions") == [(2,)], TIMEOUT, "both daemons send heartbeats")
+    listener = stack.enter_context(closing(server.connect()))
+    listener.autocommit = True
+    [(number,)] = server.sql("SELECT id FROM holdfast.daemons ORDER BY joined DESC LIMIT 1")
+    listener.cursor().execute(f'LISTEN "holdfast_{number}"')
+
+    for waiter in waiters:
+        first.release(hold)
+        hold = first.holds[waiter.result(TIMEOUT).grant.hold_id]
+    first.release(hold)
+    assert outcome(behind.result(TIMEOUT)) == "ACQUIRED"
+    listener.cursor().execute("SELECT")
+    assert 1 <= len(listener.notifies) < FEW / 4

@@ -77,6 +77,8 @@ END $$;
 -- from p_names to p_leases_ms and `results` are those of holdfast.write_records. p_events has the watch
 -- events of each write, or is empty. For each of p_tokens that its holder has confirmed, p_confirmed has the
 -- number of the write. `records` are those of the refused writes, as holdfast.read_records returns them.
+-- After the events of all writes, p_events may have for each write the heartbeat names of the watchers
+-- that need no notification.
 CREATE OR REPLACE PROCEDURE holdfast.write_batch(
   p_daemon bigint, p_incarnation bigint, p_acked bigint, p_serial bigint, p_pooled boolean,
   p_required_standbys bigint, p_unix_ms bigint, p_knows_audience boolean,
@@ -89,6 +91,7 @@ DECLARE
   changed bytea[];
   refused bytea[];
   last_entry bigint;
+  watcher record;
   delivered boolean;  -- to some inbox, maybe by another daemon
 BEGIN
   IF p_pooled THEN
@@ -152,7 +155,23 @@ BEGIN
   IF p_pooled THEN
     CALL holdfast.begin_pooled();
   END IF;
-  IF EXISTS (SELECT FROM holdfast.watches WHERE name = ANY (changed) AND daemon <> p_daemon) THEN
+  IF cardinality(p_events) > cardinality(p_names) THEN
+    -- An unconcerned daemon finds the change with its next poll, so one entry in its inbox is enough.
+    FOR watcher IN
+      SELECT w.daemon, w.name,
+        coalesce(position(s.heartbeat_name IN p_events[cardinality(p_names) + array_position(p_names, w.name)]), 0) = 0 AS concerned,
+        EXISTS (SELECT FROM holdfast.inbox i WHERE i.daemon = w.daemon AND i.name = w.name) AS has_entry
+      FROM holdfast.watches w JOIN holdfast.sessions s ON s.daemon = w.daemon
+      WHERE w.name = ANY (changed) AND w.daemon <> p_daemon
+    LOOP
+      CONTINUE WHEN watcher.has_entry AND NOT watcher.concerned;
+      INSERT INTO holdfast.inbox (daemon, name) VALUES (watcher.daemon, watcher.name);
+      IF watcher.concerned THEN
+        PERFORM holdfast.notify(watcher.daemon);
+      END IF;
+    END LOOP;
+    SET LOCAL synchronous_commit = off;
+  ELSIF EXISTS (SELECT FROM holdfast.watches WHERE name = ANY (changed) AND daemon <> p_daemon) THEN
     PERFORM holdfast.notify_watchers(p_daemon, changed);
   END IF;
   IF delivered THEN
