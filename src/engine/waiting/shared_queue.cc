@@ -20,9 +20,7 @@ bool InSharedQueue(const Waiter& waiter) {
 
 QueueAction QueueActionOf(const Waiter& waiter, BootTime now) {
   const Key& key = *waiter.key;
-  if (!waiter.waits()) {
-    return key.waiters().size() > 1 ? QueueAction::kWait : QueueAction::kNone;
-  }
+  if (!waiter.waits()) return QueueAction::kNone;
   const bool fifo = waiter.fifo_number > 0;
   if (InSharedQueue(waiter)) {
     return !fifo && key.shared_queue().barging > 1 ? QueueAction::kRequeue : QueueAction::kDequeue;
@@ -72,7 +70,8 @@ void SharedQueue::NoteEntered(Key& key, const AcquireAttempt& attempt) {
 void SharedQueue::NoteRefused(Waiter& waiter, const AcquireAttempt& attempt) {
   if (attempt.kind != AttemptKind::kTry) return;
   const std::vector<HolderState>& holders = waiter.key->reported().holders;
-  waiter.blocks_joiners = !holders.empty() && !RulesOf(holders.front().mode).alone &&
+  waiter.blocks_joiners = Waits(attempt.queue) && !holders.empty() &&
+                          !RulesOf(holders.front().mode).alone &&
                           holders.front().mode != waiter.command.mode;
   // An exclusive holder shows that the reservation is over, so there is no claim left to check.
   if (!holders.empty() && RulesOf(holders.front().mode).alone &&

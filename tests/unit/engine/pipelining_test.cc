@@ -291,5 +291,28 @@ TEST_F(PipeliningNearALimit, TriesOfOneKeyLeaveRoomForOtherKeys) {
   EXPECT_EQ(CountOf<Grant>({other}), 1);
 }
 
+TEST_F(Pipelining, ARefusedTryOfAWriterKeepsNoReaderOut) {
+  AcquireElsewhere(kBob, Mode::kShared);
+  rig_.HoldUp();
+  Ask(Named({}, Mode::kShared));
+  const uint64_t writer = Ask(Named({}));
+  const uint64_t reader = Ask(Named({}, Mode::kShared));
+  rig_.LetGo();
+  EXPECT_TRUE(rig_.Answer<NotAcquired>(kChannel, writer));
+  EXPECT_TRUE(rig_.Answer<Grant>(kChannel, reader));
+}
+
+TEST_F(Pipelining, NamedOwnersThatAreNewShareARefusal) {
+  AcquireElsewhere(kBob);
+  rig_.HoldUp();
+  const std::vector<uint64_t> tries = AskMany(100, [&] {
+    Acquire acquire = Named({});
+    acquire.new_owner = true;
+    return acquire;
+  });
+  RoundTripsUntil([&] { return rig_.Answer<NotAcquired>(kChannel, tries.back()).has_value(); });
+  EXPECT_LE(requests_, 3) << "two tries and a subscription";
+}
+
 }  // namespace
 }  // namespace holdfast::engine
