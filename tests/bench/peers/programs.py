@@ -69,13 +69,18 @@ def go_library():
 
 
 def java(kind):
+    command = java_source("Client.java")
+    return lambda address: [*command, kind, address]
+
+
+def java_source(name: str) -> list[str]:
     if not shutil.which("javac"):
         raise Missing("there is no JDK here")
     copy = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"
     _install("java", ["pom.xml"], "mvn", "-q", "-B", f"-Dmaven.repo.local={_CACHE / 'maven'}", copy, f"-DoutputDirectory={_DEPS / 'redisson'}")
     subprocess.run([_ROOT / "tests/clients/java/task", "build"], check=True)
     library = (_ROOT / "build/clients/java/classpath").read_text().strip()
-    return lambda address: ["java", "-cp", f"{_DEPS / 'redisson'}/*:{library}", str(_HERE / "java/Client.java"), kind, address]
+    return ["java", "-cp", f"{_DEPS / 'redisson'}/*:{library}", str(_HERE / "java" / name)]
 
 
 def dotnet():
