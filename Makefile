@@ -155,6 +155,7 @@ torture: ## break real stores and daemons, and check that no key has two holders
 	@tests/torture/search/run address valkey redlock redlock-5 --seeds=1-$$(($(SEQUENCES) / 6 + 1))
 	@tests/torture/search/run etcd zookeeper postgres postgres-sync pgbouncer --seeds=1-$$(($(SEQUENCES) / 6 + 1))
 	@$(PYTHON) tests/torture/mixed.py
+	@$(PYTHON) tests/torture/bursts.py
 	@/usr/bin/python3 tests/torture/torture.py --failovers='$(FAILOVERS)' --replication=async --replication=acked:1 --replication=acked:2 --partitions=5 --leader-deaths=10
 
 search-clients: build ## all client libraries under random faults, with LIBRARY_SEEDS=30 or 7-9

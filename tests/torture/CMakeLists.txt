@@ -5,6 +5,9 @@ if(HOLDFAST_SANITIZE)
 endif()
 add_test(NAME torture COMMAND ${HOLDFAST_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/torture.py --failovers=5)
 holdfast_test_properties(torture EXTENDED LABEL torture)
+add_test(NAME bursts COMMAND ${HOLDFAST_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/bursts.py --store=standalone --bursts=30
+  --histories=${CMAKE_CURRENT_BINARY_DIR})
+holdfast_test_properties(bursts EXTENDED LABEL torture ENVIRONMENT PYTHONPATH=${PROJECT_SOURCE_DIR}/tests:${PROJECT_BINARY_DIR}/python)
 
 # holdfast_sequence(NAME TOPOLOGY SEED STEPS [EXTENDED]): a sequence of tests/torture/search.
 function(holdfast_sequence name topology seed steps)

@@ -1,11 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Mixes store faults with daemon kills, drains and resumes, and checks the clients' history. See README.md."""
 import argparse
-import json
+import itertools
 import pathlib
 import random
 import signal
-import subprocess
 import sys
 import tempfile
 import threading
@@ -15,12 +14,12 @@ from contextlib import ExitStack
 from framework.daemon import Daemon
 from framework.process import LASTING_THREAD
 from framework.waiting import boot_now, boot_to, until
+from history import is_legal, lock_types
 from movers import DefaultMover, Ledger, Mover
 from topologies import KEYS, TOPOLOGIES
 
-HERE = pathlib.Path(__file__).resolve().parent
 LEASE = 5
-CLIENTS = 6
+CLIENTS = 10
 ROW = "{:<10} {:>12} {:>13} {:>13} {:>14} {:>7} {:>7} {:>12} {:>12}"
 
 
@@ -37,8 +36,8 @@ def restart_daemons(daemons, stop):
 
 
 def wait_for_grants(ledger, workers):
-    wanted = ledger.count("acquire") + 10
-    until(lambda: ledger.count("acquire") >= wanted or any(worker.done() for worker in workers), 120, "locks are granted")
+    wanted = len(ledger.history) + 10
+    until(lambda: len(ledger.history) >= wanted or any(worker.done() for worker in workers), 120, "locks are granted")
     for worker in workers:
         if worker.done():
             worker.result()  # raises what ended it
@@ -55,7 +54,8 @@ def run(topology, faults, histories):
                                               listen=f"unix://{folder}/{n}.sock"))
                    for n in range(1 if topology == "embedded" else 3)]
         addresses = [daemon.address for daemon in daemons]
-        movers = [kind(addresses, KEYS, LEASE, ledger, stop) for kind in [Mover, DefaultMover] * (CLIENTS // 2)]
+        keys = dict(zip(KEYS, itertools.cycle(lock_types(topology).values())))
+        movers = [kind(addresses, keys, LEASE, ledger, stop) for kind in [Mover, DefaultMover] * (CLIENTS // 2)]
         pool = stack.enter_context(ThreadPoolExecutor(CLIENTS + 1, LASTING_THREAD))
         stack.callback(stop.set)
         running = [pool.submit(mover.run) for mover in movers]
@@ -66,14 +66,11 @@ def run(topology, faults, histories):
             wait_for_grants(ledger, [*running, restarts])
     for client in running:
         client.result()
-    history = histories / f"{topology}.json"
-    history.write_text(json.dumps(ledger.history))
-    with history.open() as source:
-        checked = subprocess.run([HERE.parents[1] / "scripts/go", "-C", HERE / "checker", "run", "."], stdin=source, check=False)
+    legal = is_legal(ledger.history, topology, histories / f"{topology}.json")
     kept = [sum(mover.kept for mover in movers if type(mover) is kind) for kind in (Mover, DefaultMover)]
-    print(ROW.format(topology, faults, restarts.result(), *kept, ledger.count("acquire"),
-                     ledger.count("write"), ledger.lost_updates(), "NO" if checked.returncode else "yes"), flush=True)
-    return checked.returncode == 0 and ledger.lost_updates() == 0
+    print(ROW.format(topology, faults, restarts.result(), *kept, len(ledger.history),
+                     ledger.writes, ledger.lost_updates(), "yes" if legal else "NO"), flush=True)
+    return legal and ledger.lost_updates() == 0
 
 
 def main():
@@ -82,7 +79,6 @@ def main():
     parser.add_argument("--topology", action="append", choices=TOPOLOGIES, help="repeatable; default: all")
     parser.add_argument("--histories", type=pathlib.Path, default="build/torture", help="where histories are written")
     options = parser.parse_args()
-    options.histories.mkdir(parents=True, exist_ok=True)
     print(ROW.format("", "store faults", "daemon faults", "resumed holds", "detached holds", "grants", "writes",
                      "lost updates", "linearizable"))
     unsafe = [name for name in options.topology or TOPOLOGIES if not run(name, options.faults, options.histories)]

@@ -8,6 +8,7 @@ from contextlib import suppress
 from framework.raw_session import RawSession
 from framework.requests import Refused, outcome
 from framework.waiting import boot_now
+from history import Acquire
 
 
 class Ledger:
@@ -17,16 +18,10 @@ class Ledger:
         self.mutex = threading.Lock()
         self.counters = Counter()
         self.history = []
-
-    def record(self, kind, hold, call, returned):
-        self.history.append({"kind": kind, "key": hold.key, "token": hold.token,
-                             "call": int(call * 1e9), "return": int(returned * 1e9)})
-
-    def count(self, kind):
-        return sum(event["kind"] == kind for event in list(self.history))
+        self.writes = 0
 
     def lost_updates(self):
-        return self.count("write") - self.counters.total()
+        return self.writes - self.counters.total()
 
 
 class Mover:
@@ -35,6 +30,7 @@ class Mover:
     WRITES = (1, 1, 5, 5, 60)  # under one lock
 
     def __init__(self, addresses, keys, lease, ledger, stop):
+        """`keys` has the modes to choose from for each key."""
         self._addresses, self._keys, self._lease, self._ledger, self._stop = addresses, keys, lease, ledger, stop
         self._session = None
         self._away_until = 0
@@ -82,20 +78,23 @@ class Mover:
         return {"reconnect_grace": self._lease}
 
     def _lock_once(self):
+        key, modes = random.choice(list(self._keys.items()))
+        mode = random.choice(modes)
+        limit = 2 if mode == "MODE_PERMIT" else 0
         called = boot_now()
-        response = self._session.try_acquire(random.choice(self._keys), within=30, wait=1)
+        response = self._session.try_acquire(key, within=30, wait=1, mode=mode, limit=limit)
         if outcome(response) != "ACQUIRED":
             return
         hold = self._session.holds[response.grant.hold_id]
         if hold.is_valid(granted := boot_now()):
-            self._ledger.record("acquire", hold, called, granted)
-            last_use = self._work(hold, granted)
-            self._ledger.record("release", hold, last_use, last_use)
+            record = Acquire(key, mode, limit, "ACQUIRED", hold.token, called, granted, used=granted)
+            self._ledger.history.append(record)
+            self._work(hold, record)
         hold = self._session.holds.get(hold.hold_id, hold)
         self._session.release(hold, within=30)
 
-    def _work(self, hold, last_use):
-        """Reads, waits and writes for a while. Returns when it last relied on the lock."""
+    def _work(self, hold, record):
+        """Relies on the lock for a while. An exclusive holder reads, waits and writes."""
         for _ in range(random.choice(self.WRITES)):
             value = self._ledger.counters[hold.key]
             self._stop.wait(0.03)
@@ -104,10 +103,10 @@ class Mover:
             with self._ledger.mutex:
                 if not hold.is_valid(now := boot_now()) or hold.hold_id not in self._session.holds:
                     break
-                self._ledger.counters[hold.key] = value + 1
-                self._ledger.record("write", hold, now, now)
-            hold, last_use = self._session.holds[hold.hold_id], now
-        return last_use
+                if record.mode == "MODE_EXCLUSIVE":
+                    self._ledger.counters[hold.key] = value + 1
+                    self._ledger.writes += 1
+            hold, record.used = self._session.holds[hold.hold_id], now
 
 
 class DefaultMover(Mover):

@@ -1,64 +1,111 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Command checker reads a history of lock operations as JSON from standard input, and exits with 1
-// unless it is linearizable with respect to a fenced lock.
+// Command checker reads a history of acquires as JSON from standard input, and exits with 1 unless
+// its grants (holds.go) and its "busy" responses (busy.go) are legal.
 package main
 
 import (
 	"encoding/json"
+	"fmt"
+	"io"
 	"log"
 	"maps"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/anishathalye/porcupine"
 )
 
-// An event is an acquire that was granted, a write under the lock, or the moment at which the
-// holder stopped relying on it.
-type event struct {
-	Kind   string // "acquire", "write" or "release"
-	Key    string
-	Token  int64
-	Call   int64 // nanoseconds
-	Return int64
+const (
+	exclusive = "MODE_EXCLUSIVE"
+	shared    = "MODE_SHARED"
+	permit    = "MODE_PERMIT"
+
+	granted = "ACQUIRED"
+	busy    = "BUSY"
+	expired = "WAIT_EXPIRED"
+	unknown = "UNAVAILABLE"
+
+	maxReaders = 1000
+)
+
+type history struct {
+	Redlock  bool // allows the differences that docs/stores/redlock.md lists
+	Acquires []acquire
 }
 
-type lock struct {
-	held  bool
-	token int64 // of the latest grant
+// An acquire is one request of a new owner. Its times are seconds on the clients' common clock.
+type acquire struct {
+	Key, Mode, Outcome string
+	Limit              int // of a semaphore
+	Token              int64
+	Called, Returned   float64
+	Used               float64 // when the holder last relied on the lock
+	Released           float64 // when its release returned; 0: unknown
 }
 
-var fencedLock = porcupine.Model{
-	Init: func() any { return lock{} },
-	Step: func(state, input, _ any) (bool, any) {
-		before, e := state.(lock), input.(event)
-		if e.Kind == "acquire" {
-			return !before.held && e.Token > before.token, lock{held: true, token: e.Token}
-		}
-		return before == lock{held: true, token: e.Token}, lock{held: e.Kind == "write", token: e.Token}
-	},
-}
-
-// violations returns the keys whose history is illegal, or could not be decided in time.
-func violations(history []event) []string {
-	byKey := map[string][]porcupine.Operation{}
-	for _, e := range history {
-		byKey[e.Key] = append(byKey[e.Key], porcupine.Operation{Input: e, Call: e.Call, Return: e.Return})
+// capacity is how many owners can hold the key in this mode.
+func (a acquire) capacity() int {
+	switch a.Mode {
+	case shared:
+		return maxReaders
+	case permit:
+		return a.Limit
 	}
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(byKey)), func(key string) bool {
-		return porcupine.CheckOperationsTimeout(fencedLock, byKey[key], time.Minute) == porcupine.Ok
-	})
+	return 1
+}
+
+func during(from, to float64, input any) porcupine.Operation {
+	return porcupine.Operation{Input: input, Call: int64(from * 1e9), Return: int64(to * 1e9)}
+}
+
+func at(moment float64, input any) porcupine.Operation { return during(moment, moment, input) }
+
+// linearizable is also false if Porcupine cannot decide in time.
+func linearizable(model porcupine.Model, operations []porcupine.Operation) bool {
+	return porcupine.CheckOperationsTimeout(model, operations, time.Minute) == porcupine.Ok
+}
+
+// violations describes the first fault of each key.
+func violations(h history) (found []string) {
+	byKey := map[string][]acquire{}
+	for _, a := range h.Acquires {
+		byKey[a.Key] = append(byKey[a.Key], a)
+	}
+	for _, key := range slices.Sorted(maps.Keys(byKey)) {
+		if !holdsAreLegal(byKey[key], h.Redlock) {
+			found = append(found, key+": conflicting holders or a wrong token")
+		} else if a := firstFalseBusy(byKey[key], h.Redlock); a != nil {
+			found = append(found, fmt.Sprintf("%s: busy, but not taken for %s from %f to %f", key, a.Mode, a.Called, a.Returned))
+		}
+	}
+	return found
+}
+
+// read refuses what the models would silently ignore.
+func read(source io.Reader) (h history, err error) {
+	decoder := json.NewDecoder(source)
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(&h); err != nil {
+		return h, err
+	}
+	for _, a := range h.Acquires {
+		if !slices.Contains([]string{exclusive, shared, permit}, a.Mode) || !slices.Contains([]string{granted, busy, expired, unknown}, a.Outcome) {
+			return h, fmt.Errorf("unknown mode or outcome in %+v", a)
+		}
+	}
+	return h, nil
 }
 
 func main() {
 	log.SetFlags(0)
-	var history []event
-	if err := json.NewDecoder(os.Stdin).Decode(&history); err != nil {
+	h, err := read(os.Stdin)
+	if err != nil {
 		log.Fatalf("cannot read the history: %v", err)
 	}
-	if keys := violations(history); len(keys) > 0 {
-		log.Fatalf("not linearizable: %q", keys)
+	if found := violations(h); len(found) > 0 {
+		log.Fatal(strings.Join(found, "\n"))
 	}
 }
