@@ -56,6 +56,17 @@ BootTime LatestExpiry(const v1::Grant& grant, BootTime max_hold_end) {
   return std::min(MachineClock().Now() + client::FromMessage(grant.lease()), max_hold_end);
 }
 
+// For a script that is process 1.
+void WarnInContainer(const HoldOptions& options, const client::Session& session,
+                     const Report& report) {
+  if (!session.opened().direct() && options.state_file.empty()) {
+    report.Note(
+        "warning",
+        "warning: when this script ends, its container may stop before the lock is "
+        "released. Use `holdfast run`, or add --state-file and end with `holdfast release`");
+  }
+}
+
 // Acquires, and becomes the background process. Returns only if that fails.
 int Hold(const GlobalOptions& global, const HoldOptions& options, HoldLog& log,
          const Detach& detach) {
@@ -86,7 +97,7 @@ int Hold(const GlobalOptions& global, const HoldOptions& options, HoldLog& log,
                       .program = "hold",
                       .environment = {},
                       .works_elsewhere = true,
-                      .releases_at_exit = !file.has_value()};
+                      .releases_at_exit = descriptor != nullptr};
   const Attempt attempt = TakeLockOrDie(global, options, holder, report, signals, &wake);
   if (!attempt.answer.ok()) return report.Failure(attempt.answer.status());
   const std::vector<v1::Grant>& grants = attempt.answer->grants;
@@ -108,10 +119,8 @@ int Hold(const GlobalOptions& global, const HoldOptions& options, HoldLog& log,
   // A service manager signals all processes of a unit, and the script may finish its work first.
   if (descriptor != nullptr) IgnoreSignals({SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGUSR1});
   signals.Restore();
-  if (descriptor != nullptr && !attempt.session->opened().direct() && descriptor->IsOpenIn(1)) {
-    report.Note("warning",
-                "warning: when this script ends, its container may stop before the lock is "
-                "released. Use `holdfast run`, or --fd alone with a daemon on a Unix socket");
+  if (descriptor != nullptr && descriptor->IsOpenIn(1)) {
+    WarnInContainer(options, *attempt.session, report);
   }
   for (const v1::Grant& grant : grants) {
     if (options.quiet && !global.json) break;
@@ -124,9 +133,11 @@ int Hold(const GlobalOptions& global, const HoldOptions& options, HoldLog& log,
       descriptor != nullptr && fstat(STDERR_FILENO, &errors) == 0 && S_ISREG(errors.st_mode);
   const int error_file = keeps_errors ? fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0) : -1;
   detach([&] {
-    // Until now, USR2 meant the caller's death. Nobody waits for the helper.
-    if (descriptor != nullptr) IgnoreSignals({SIGUSR2, SIGCHLD});
-    if (holder.releases_at_exit) descriptor->KeepConnectionsUntilClosed();
+    if (descriptor == nullptr) return;
+    IgnoreSignals({SIGUSR2});  // until now, it meant the caller's death
+    // Later commands learn from these two whether this process still runs.
+    descriptor->StartAnchor(
+        {file.has_value() ? file->fd() : -1, listener.has_value() ? listener->fd() : -1});
   });
   KeepLocks({.global = &global,
              .options = &options,

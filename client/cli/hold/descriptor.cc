@@ -3,7 +3,9 @@
 
 #include <fcntl.h>
 #include <poll.h>
+#include <signal.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -81,11 +83,19 @@ void Descriptor::Watch(client::BootTimer* wake) {
   }).detach();
 }
 
-void Descriptor::KeepConnectionsUntilClosed() const {
-  if (fork() != 0) return;
+void Descriptor::StartAnchor(std::initializer_list<int> private_fds) {
+  signal(SIGCHLD, SIG_DFL);  // so that its pid is not reused before StopAnchor
+  anchor_ = fork();
+  if (anchor_ != 0) return;
+  for (const int fd : private_fds) close(fd);
   BecomeHelper("hf-anchor");
   AwaitClose();
   _exit(0);
+}
+
+void Descriptor::StopAnchor() {
+  if (anchor_ > 0 && kill(anchor_, SIGKILL) == 0) waitpid(anchor_, nullptr, 0);
+  anchor_ = -1;
 }
 
 bool Descriptor::IsOpenIn(pid_t pid) const {

@@ -10,6 +10,7 @@
 #include <sys/types.h>
 
 #include <atomic>
+#include <initializer_list>
 #include <memory>
 #include <vector>
 
@@ -29,7 +30,10 @@ class Descriptor {
   // Forks a helper that keeps this process's connections open until the descriptor is closed. So a
   // daemon can tell the end of the script, which in a container kills this process and the helper,
   // from the death of this process alone. Call it after closing the own copy of the descriptor.
-  void KeepConnectionsUntilClosed() const;
+  // The helper closes its copies of `private_fds`.
+  void StartAnchor(std::initializer_list<int> private_fds);
+  // For a release that comes before the close.
+  void StopAnchor();
   // The processes that have it open, as far as this user can see.
   std::vector<pid_t> Holders() const;
   bool IsOpenIn(pid_t pid) const;
@@ -42,6 +46,7 @@ class Descriptor {
 
   const int reopened_;  // the same file, without a share in the lock
   const off_t byte_;
+  pid_t anchor_ = -1;
   std::atomic<bool> closed_ = false;
 };
 

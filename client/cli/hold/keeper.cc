@@ -211,6 +211,7 @@ class Keeper {
     const LockRelease release(session_, p_.grants);
     release.Await();
     session_.Close();
+    if (p_.descriptor != nullptr) p_.descriptor->StopAnchor();
     bool is_final = true;
     for (size_t i = 0; i < p_.grants.size(); ++i) {
       const std::string& key = p_.grants[i].key();

@@ -66,6 +66,7 @@ class StateFile {
   bool IsStopRequested() const;
   // Unless another `hold` has taken the file or its path meanwhile.
   void Remove() const;
+  int fd() const { return fd_; }
 
  private:
   StateFile(std::string path, int fd) : path_(std::move(path)), fd_(fd) {}

@@ -15,12 +15,20 @@
 namespace holdfast::cli {
 namespace {
 
+// The socket at which `hold` listens, or a connection to it, whose caller waits for its close.
+bool IsNamedUnixSocket(int fd) {
+  sockaddr_storage address = {};
+  socklen_t size = sizeof address;
+  return getsockname(fd, reinterpret_cast<sockaddr*>(&address), &size) == 0 &&
+         address.ss_family == AF_UNIX && size > sizeof address.ss_family;
+}
+
 // A socket that this process inherited has no close-on-exec flag.
 bool IsOwnConnection(int fd) {
   int type = 0;
   socklen_t size = sizeof type;
   return getsockopt(fd, SOL_SOCKET, SO_TYPE, &type, &size) == 0 && type == SOCK_STREAM &&
-         fcntl(fd, F_GETFD) == FD_CLOEXEC;
+         fcntl(fd, F_GETFD) == FD_CLOEXEC && !IsNamedUnixSocket(fd);
 }
 
 // gRPC does not expose its sockets, and can close one at any time.

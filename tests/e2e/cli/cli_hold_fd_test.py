@@ -8,6 +8,7 @@ import signal
 
 import pytest
 
+from framework import ROOT
 from framework.admin_http import ADMIN, Metrics
 from framework.daemon import Daemon
 from framework.waiting import TIMEOUT, process_ends, stays, until
@@ -64,14 +65,15 @@ def test_a_script_that_outlasts_the_lease_of_its_killed_background_process_has_l
     assert jobs.run("holdfast run $KEY --wait=20s -- true")[0] == 0
 
 
-def test_the_end_of_a_container_is_a_release(jobs, daemon):
+@pytest.mark.parametrize("flags", ["", "--state-file=state"])
+def test_the_end_of_a_container_is_a_release(jobs, daemon, flags):
     # The stopped background process cannot win the race against the kernel.
     jobs.script("job", """#!/bin/bash
 exec 9>/dev/null
-held=$(holdfast hold $KEY --fd=9 --lease=60s --json) || exit
+held=$(holdfast hold $KEY --fd=9 --lease=60s --json "$@") || exit
 kill -STOP "$(grep -oP '"pid":\\K\\d+' <<<"$held")"
 """)
-    assert jobs.run(f"{CONTAINER} ./job") == (0, "", "")
+    assert jobs.run(f"{CONTAINER} ./job {flags}") == (0, "", "")
     assert jobs.run("holdfast run $KEY --wait=20s -- true")[0] == 0
     history = json.loads(jobs.run("holdfast inspect $KEY --history --json")[1])["history"]
     assert [event["event"] for event in history] == ["granted", "released"] * 2
@@ -82,6 +84,29 @@ def test_a_container_whose_daemon_cannot_see_its_end_gets_a_warning(jobs, daemon
     jobs.script("job", f"#!/bin/bash\nexec 9>/dev/null\nholdfast --address={daemon.addresses[1]} hold $KEY --fd=9 --quiet\nexit\n")
     code, output, errors = jobs.run(f"{CONTAINER} ./job")
     assert (code, output) == (0, "") and "its container may stop before the lock is released" in errors
+
+
+def test_the_manuals_container_script_releases_over_tcp(jobs, daemon):
+    section = (ROOT / "docs/shell-reference.md").read_text().split("## A script in a container")[1]
+    jobs.script("job", section.split("```bash\n")[1].split("```")[0])
+    jobs.script("deploy.sh", "#!/bin/sh\nexit 3\n")
+    code, _, errors = jobs.run(f"HOLDFAST_ADDRESS={daemon.addresses[1]} {CONTAINER} ./job")
+    assert (code, errors) == (3, "")
+    assert jobs.run("holdfast run deploy --wait=0 -- true")[0] == 0
+
+
+def test_a_release_before_the_close_leaves_no_process(jobs):
+    processes = start_script(jobs, "--state-file=state")
+    assert jobs.run("holdfast check --state-file=state && holdfast release --state-file=state")[0] == 0
+    assert all(process_ends(pid, TIMEOUT) for pid in processes) and not jobs.is_locked()
+
+
+def test_the_helper_does_not_pass_for_a_killed_background_process(jobs):
+    keeper, _ = start_script(jobs, "--state-file=state --lease=60s")
+    os.kill(keeper, signal.SIGKILL)
+    until(lambda: "its background process has ended" in jobs.run("holdfast check --state-file=state")[2], TIMEOUT, "check fails")
+    assert jobs.is_locked()
+    assert jobs.run("holdfast release --state-file=state")[0] == 0 and not jobs.is_locked()
 
 
 def test_quiet_prints_nothing_but_json(jobs):

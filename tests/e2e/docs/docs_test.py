@@ -186,7 +186,7 @@ def test_the_example_of_a_shell_test_prints_what_it_says(jobs):
 
 def test_a_lock_lasts_for_the_rest_of_a_script(jobs):
     jobs.script("deploy.sh", "#!/bin/sh\nholdfast inspect deploy\n")
-    assert "held by" in jobs.run(bash_example("docs/shell-reference.md", "--fd=9"))[1]
+    assert "held by" in jobs.run(bash_example("docs/shell-reference.md", "--fd=9 --wait"))[1]
     assert jobs.run("holdfast run deploy --wait=1m -- true")[0] == 0
 
 
