@@ -22,6 +22,7 @@
 #include "client/cli/hold/keeper.h"
 #include "client/cli/lease/lease_client.h"
 #include "client/cli/process/background.h"
+#include "client/cli/process/descendants.h"
 #include "client/cli/run/take_lock.h"
 #include "client/lib/convert.h"
 #include "client/lib/sessionless_hold.h"
@@ -64,6 +65,13 @@ void WarnInContainer(const HoldOptions& options, const client::Session& session,
         "warning",
         "warning: when this script ends, its container may stop before the lock is "
         "released. Use `holdfast run`, or add --state-file and end with `holdfast release`");
+  }
+  // The kernel drops each signal from within the container for which process 1 has no handler.
+  const bool can_be_stopped = options.on_lost != OnLost::kKill && InitProcess().catches_term;
+  if (options.on_lost != OnLost::kContinue && !can_be_stopped) {
+    report.Note("warning",
+                "warning: this script is process 1, so it cannot be killed if the lock is lost. "
+                "Use `holdfast run`, or `trap 'exit 143' TERM` without --on-lost=kill");
   }
 }
 

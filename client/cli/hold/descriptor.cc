@@ -26,6 +26,7 @@ namespace holdfast::cli {
 namespace {
 
 constexpr int kCloseCheckIntervalMs = 50;
+constexpr char kAnchorName[] = "hf-anchor";
 
 struct flock ByteLock(short type, off_t byte) {
   struct flock lock = {};
@@ -88,7 +89,7 @@ void Descriptor::StartAnchor(std::initializer_list<int> private_fds) {
   anchor_ = fork();
   if (anchor_ != 0) return;
   for (const int fd : private_fds) close(fd);
-  BecomeHelper("hf-anchor");
+  BecomeHelper(kAnchorName);
   AwaitClose();
   _exit(0);
 }
@@ -96,6 +97,12 @@ void Descriptor::StartAnchor(std::initializer_list<int> private_fds) {
 void Descriptor::StopAnchor() {
   if (anchor_ > 0 && kill(anchor_, SIGKILL) == 0) waitpid(anchor_, nullptr, 0);
   anchor_ = -1;
+}
+
+bool Descriptor::IsAnchor(pid_t pid) {
+  std::string name;
+  std::getline(std::ifstream(absl::StrCat("/proc/", pid, "/comm")), name);
+  return name == kAnchorName;
 }
 
 bool Descriptor::IsOpenIn(pid_t pid) const {

@@ -34,6 +34,8 @@ class Descriptor {
   void StartAnchor(std::initializer_list<int> private_fds);
   // For a release that comes before the close.
   void StopAnchor();
+  // Whether the process is such a helper, of any `hold`.
+  static bool IsAnchor(pid_t pid);
   // The processes that have it open, as far as this user can see.
   std::vector<pid_t> Holders() const;
   bool IsOpenIn(pid_t pid) const;

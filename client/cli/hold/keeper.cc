@@ -41,6 +41,18 @@ constexpr absl::Duration kCheckRetryTime = absl::Seconds(11);
 constexpr absl::Duration kCheckRetryInterval = absl::Milliseconds(100);
 constexpr int kMaxChecks = 64;
 
+// A script that is process 1 adopts the background processes and helpers of all its locks. Killing
+// those would free its other locks while it still works.
+std::vector<Process> WorkBelow(pid_t root) {
+  std::vector<Process> processes = ListDescendants(root);
+  std::set<pid_t> spared = {getpid()};
+  for (const Process& process : processes) {
+    if (Descriptor::IsAnchor(process.pid)) spared.insert({process.pid, process.parent});
+  }
+  std::erase_if(processes, [&](const Process& process) { return spared.contains(process.pid); });
+  return processes;
+}
+
 class Keeper {
  public:
   explicit Keeper(KeeperParts parts) : p_(std::move(parts)), session_(*p_.session) {}
@@ -154,8 +166,7 @@ class Keeper {
     for (const ProcessId& process : stopped_) job.insert(process.first);
     for (const pid_t pid : p_.descriptor->Holders()) job.insert(pid);
     for (const pid_t root : std::set(job)) {
-      for (const Process& process : ListDescendants(root)) {
-        if (process.pid == getpid()) continue;
+      for (const Process& process : WorkBelow(root)) {
         job.insert(process.pid);
         stopped_.emplace(process.pid, process.started);
       }

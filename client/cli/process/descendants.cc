@@ -43,6 +43,7 @@ Process Look(int proc, const char* pid) {
     if (field == 20 && value > 1) found.runs = true;  // only its first thread has ended
     if (field == 22) found.started = value;
     if (field == 33) found.ignores_int = (value >> (SIGINT - 1) & 1) != 0;
+    if (field == 34) found.catches_term = (value >> (SIGTERM - 1) & 1) != 0;
     if (field == 48) found.arguments_begin = static_cast<uintptr_t>(value);
     if (field == 49) found.arguments_end = static_cast<uintptr_t>(value);
   }
@@ -91,6 +92,8 @@ void VisitDescendants(pid_t root, Visitor visit) {
 }  // namespace
 
 Process OwnProcess() { return Look(AT_FDCWD, "/proc/self"); }
+
+Process InitProcess() { return Look(AT_FDCWD, "/proc/1"); }
 
 std::vector<ProcessId> ListAncestors() {
   std::vector<ProcessId> ancestors;

@@ -30,11 +30,13 @@ struct Process {
   bool runs = false;
   bool stopped = false;
   bool ignores_int = false;
+  bool catches_term = false;
   uintptr_t arguments_begin = 0;  // addresses in its memory
   uintptr_t arguments_end = 0;
 };
 
 Process OwnProcess();
+Process InitProcess();  // pid 1
 
 // A pid and Process::started, which together are never reused.
 using ProcessId = std::pair<pid_t, long long>;

@@ -69,6 +69,7 @@ def test_a_script_that_outlasts_the_lease_of_its_killed_background_process_has_l
 def test_the_end_of_a_container_is_a_release(jobs, daemon, flags):
     # The stopped background process cannot win the race against the kernel.
     jobs.script("job", """#!/bin/bash
+trap 'exit 143' TERM
 exec 9>/dev/null
 held=$(holdfast hold $KEY --fd=9 --lease=60s --json "$@") || exit
 kill -STOP "$(grep -oP '"pid":\\K\\d+' <<<"$held")"
@@ -93,6 +94,22 @@ def test_the_manuals_container_script_releases_over_tcp(jobs, daemon):
     code, _, errors = jobs.run(f"HOLDFAST_ADDRESS={daemon.addresses[1]} {CONTAINER} ./job")
     assert (code, errors) == (3, "")
     assert jobs.run("holdfast run deploy --wait=0 -- true")[0] == 0
+
+
+def test_process_1_is_warned_that_it_cannot_be_killed_and_keeps_its_other_locks(jobs):
+    jobs.script("job", """#!/bin/bash
+exec 9>/dev/null
+holdfast hold $KEY --fd=9 && holdfast hold other --fd=9 --on-lost=kill || exit
+./worker
+echo survived
+until [ -e finish ]; do sleep 0.1; done
+""")
+    script = jobs.start(f"{CONTAINER} ./job")
+    jobs.worker()
+    assert jobs.run("holdfast force-release other")[0] == 0
+    script.out.wait_for("survived")
+    stays(jobs.is_locked, 1, "the script still works")
+    assert script.err.text().count("cannot be killed if the lock is lost") == 2
 
 
 def test_a_release_before_the_close_leaves_no_process(jobs):
