@@ -21,6 +21,7 @@
 #include "server/process/stdin_watch.h"
 #include "server/process/system_files.h"
 #include "src/base/grpc_polling.h"
+#include "src/base/terminal_text.h"
 #include "src/base/version.h"
 
 // How jemalloc is to go about it (jemalloc(3)). What a crowd of clients needed goes back to the
@@ -38,7 +39,7 @@ const char* const malloc_conf =
 namespace {
 
 void Print(std::FILE* to, const std::string& text) {
-  std::fputs(text.c_str(), to);
+  std::fputs((to == stderr ? holdfast::EscapeUnicodeControls(text) : text).c_str(), to);
   std::fflush(to);
 }
 

@@ -7,12 +7,14 @@
 
 #include <cstdlib>
 #include <iostream>
+#include <sstream>
 #include <string>
 #include <variant>
 #include <vector>
 
 #include "client/cli/commands/commands.h"
 #include "client/cli/common/options.h"
+#include "client/cli/common/quote.h"
 #include "client/cli/common/report.h"
 #include "client/cli/process/self.h"
 
@@ -43,7 +45,9 @@ int main(int argc, char** argv) {
   // What gRPC complains of comes back as a status, which is explained.
   if (std::getenv("GRPC_VERBOSITY") == nullptr) SilenceGrpc();
   const std::vector<std::string> arguments(argv + 1, argv + argc);
-  auto parsed = ParseCommandLine(arguments, std::cout, std::cerr);
+  std::stringstream usage_error;  // quotes the arguments
+  auto parsed = ParseCommandLine(arguments, std::cout, usage_error);
+  for (std::string text; std::getline(usage_error, text);) std::cerr << Plain(text) + "\n";
   if (const int* const exit_code = std::get_if<int>(&parsed)) {
     if (*exit_code != 0) NoteRefusedHold(arguments);
     return *exit_code;

@@ -135,7 +135,7 @@ void Report::WriteError(std::string line) const {
 }
 
 int Report::CannotRun(const std::string& program, int error) const {
-  Note("cannot_run", absl::StrCat("cannot run ", program, ": ", strerror(error)));
+  Note("cannot_run", absl::StrCat("cannot run ", Plain(program), ": ", strerror(error)));
   return error == ENOENT ? kExitNotFound : kExitCannotRun;
 }
 

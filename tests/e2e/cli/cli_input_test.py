@@ -53,6 +53,12 @@ def test_unicode_controls_never_reach_the_terminal(daemon):
     assert not set(CONTROLS) & set(daemon.log.wait_for("force_release"))
 
 
+@pytest.mark.parametrize("line", ["holdfast TEXT\x1b", "holdfast run k --wait=TEXT -- true", "holdfast run k -- TEXT\x1b", "holdfastd --TEXT"])
+def test_an_error_escapes_the_argument_that_it_quotes(line):
+    with Program(f"{BIN}/{line}".replace("TEXT", f"wrong{CONTROLS}").split(" ")) as program:
+        assert not set(CONTROLS + "\x1b") & set(program.err.wait_for("wrong"))
+
+
 NAMED_FILES = [
     "holdfast --config=FILE ping",
     "holdfast --address=127.0.0.1:1 --tls-ca=FILE ping",
