@@ -28,6 +28,25 @@ const HistoryEvent* LatestEvent(const engine::KeyHistory& history, Predicate mat
   return found == history.events.rend() ? nullptr : &*found;
 }
 
+// Whether the event's hold is a job's, and did not join another hold of its owner, as that of a
+// nested run does.
+bool IsOfOuterRun(const HistoryEvent& event, const engine::KeyHistory& history) {
+  if (!engine::IsJobHold(event.hold_id)) return false;
+  if (event.owner.empty()) return true;  // from the store, which has no nested runs
+  const std::string fingerprint = OwnerFingerprint(event.owner);
+  std::vector<SharedText> open;
+  for (const HistoryEvent& earlier : history.events) {
+    if (earlier.hold_id == event.hold_id) break;
+    const bool same_owner = earlier.owner == event.owner || earlier.fingerprint == fingerprint;
+    if (earlier.kind != HistoryEvent::Kind::kGranted) {
+      std::erase(open, earlier.hold_id);
+    } else if (same_owner && earlier.token == event.token) {
+      open.push_back(earlier.hold_id);
+    }
+  }
+  return open.empty();
+}
+
 // "2h ago on host-a (alice@host-a pid 7 report)".
 std::string WhenAndWhere(const HistoryEvent& event, BootTime now) {
   std::string text = StrCat(RoundedText(now - event.at), " ago");
@@ -68,12 +87,12 @@ std::string WhyRefused(const HistoryEvent& refusal) {
 void JudgeJob(const engine::InspectAnswer& state, const Check& check) {
   if (state.history == nullptr) return;
   const engine::KeyHistory& history = *state.history;
-  const HistoryEvent* const start = LatestEvent(history, [](const HistoryEvent& event) {
-    return event.kind == HistoryEvent::Kind::kGranted && engine::IsJobHold(event.hold_id);
+  const HistoryEvent* const start = LatestEvent(history, [&](const HistoryEvent& event) {
+    return event.kind == HistoryEvent::Kind::kGranted && IsOfOuterRun(event, history);
   });
-  const HistoryEvent* const success = LatestEvent(history, [](const HistoryEvent& event) {
-    return event.kind == HistoryEvent::Kind::kReleased && engine::IsJobHold(event.hold_id) &&
-           event.exit_code.value_or(0) == 0;
+  const HistoryEvent* const success = LatestEvent(history, [&](const HistoryEvent& event) {
+    return event.kind == HistoryEvent::Kind::kReleased && event.exit_code.value_or(0) == 0 &&
+           IsOfOuterRun(event, history);
   });
   const HistoryEvent* const refusal = LatestEvent(history, [](const HistoryEvent& event) {
     return event.kind == HistoryEvent::Kind::kRefused;

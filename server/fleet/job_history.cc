@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <iterator>
 #include <string>
+#include <utility>
 
 #include "server/fleet/job_slots.h"
 #include "src/base/features.h"
@@ -14,9 +15,25 @@ namespace {
 
 using engine::HistoryEvent;
 
+// Runs before this time may have been pushed out.
+BootTime RunsKnownSince(const KeyName& name, const FleetView& view) {
+  BootTime since;
+  for (const JobSlot& slot : JobSlotsOf(name)) {
+    if (!view.full_history.contains(slot.runs_entry())) continue;
+    const std::vector<HistoryEvent>& runs = view.history.at(slot.runs_entry());
+    const auto oldest = std::ranges::find(runs, name, &HistoryEvent::name);
+    if (oldest != runs.end()) since = std::max(since, oldest->at);
+  }
+  return since;
+}
+
 // The CLI has one owner for each run, and may ask several times. Only its last response counts.
-bool WasRetried(const HistoryEvent& refusal, const std::vector<HistoryEvent>& events) {
+bool MayBeRetried(const HistoryEvent& refusal, const std::vector<HistoryEvent>& events,
+                  BootTime runs_known_since) {
   if (refusal.actor != kRunClientName && refusal.actor != kHoldClientName) return false;
+  const bool is_busy =
+      refusal.not_acquired == static_cast<uint8_t>(engine::NotAcquiredReason::kBusy);
+  if (is_busy && refusal.at < runs_known_since) return true;
   return std::ranges::any_of(events, [&](const HistoryEvent& other) {
     if (other.fingerprint != refusal.fingerprint) return false;
     return other.kind != HistoryEvent::Kind::kRefused || &other > &refusal;
@@ -34,6 +51,22 @@ std::vector<HistoryEvent> StoredJobEvents(const KeyName& name, const FleetView& 
   }
   std::ranges::stable_sort(events, {}, &HistoryEvent::at);
   return events;
+}
+
+// A refusal with a hold id says that the hold was returned unused, and replaces its other events.
+void DropUnusedHolds(std::vector<HistoryEvent>& stored, std::vector<HistoryEvent>& others) {
+  std::vector<SharedText> unused;
+  for (HistoryEvent& event : stored) {
+    if (event.kind != HistoryEvent::Kind::kRefused || event.hold_id.empty()) continue;
+    unused.push_back(std::exchange(event.hold_id, {}));
+    event.token = 0;
+    event.granted = BootTime::Infinite();
+  }
+  const auto is_unused = [&](const HistoryEvent& event) {
+    return std::ranges::count(unused, event.hold_id) > 0;
+  };
+  std::erase_if(stored, is_unused);
+  std::erase_if(others, is_unused);
 }
 
 // Two daemons may have recorded the start and the end, each by its own clock.
@@ -56,10 +89,12 @@ void AddJobEvents(const KeyName& name, const FleetView& view, std::vector<Histor
       return event.kind == kind && event.hold_id == hold_id;
     });
   };
-  const std::vector<HistoryEvent> stored = StoredJobEvents(name, view);
+  std::vector<HistoryEvent> stored = StoredJobEvents(name, view);
+  DropUnusedHolds(stored, events);
+  const BootTime runs_known_since = RunsKnownSince(name, view);
   for (const HistoryEvent& event : stored) {
     if (event.kind == Kind::kRefused) {
-      if (!WasRetried(event, stored)) events.push_back(event);
+      if (!MayBeRetried(event, stored, runs_known_since)) events.push_back(event);
     } else if (const auto known = find(event.kind, event.hold_id); known != events.end()) {
       if (known->client == nullptr) known->client = event.client;
     } else {

@@ -78,7 +78,8 @@ void JobWriter::Collect(uint64_t max_events) {
     engine::HistoryEvent event = events_[next_];
     if (event.client == nullptr) event.client = this_daemon;
     Lines lines;
-    (event.kind == Kind::kRefused ? lines.refusals : lines.runs) = EncodeEvent(event, now);
+    // A refusal that takes a start back must not be pushed out before that start.
+    (event.hold_id.empty() ? lines.refusals : lines.runs) = EncodeEvent(event, now);
     if (event.kind == Kind::kReleased && event.exit_code.value_or(0) == 0)
       lines.success = lines.runs;
     Add(event.name, lines, /*newer=*/true);

@@ -68,7 +68,12 @@ void RecordJobEnd(const HistoryEvent& end, const Hold* hold, const Environment& 
   HistoryEvent& event = env.telemetry.history.jobs.Next() = end;
   if (hold == nullptr) return;
   event.client = hold->session->client;
-  if (hold->details->job.unused) event.kind = HistoryEvent::Kind::kAbandoned;
+  if (!hold->details->job.unused) return;
+  event.kind = HistoryEvent::Kind::kAbandoned;
+  if (!IsCliJob(hold->session)) return;
+  // A run that found no slot returns its permit. The hold id says which start this takes back.
+  event.kind = HistoryEvent::Kind::kRefused;
+  event.not_acquired = static_cast<uint8_t>(NotAcquiredReason::kBusy);
 }
 
 }  // namespace holdfast::engine

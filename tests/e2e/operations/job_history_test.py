@@ -104,6 +104,30 @@ def test_a_nested_run_and_a_wait_that_ends_in_a_grant_add_no_events(pair, stack)
         client.release(held)
     assert job.wait() == 4
     assert wait_for_events(second, "report", "granted", "released")[1]["exit_code"] == 4
+    report = Report(first, "report")
+    assert report.names("ok", "key-runs", "exited with 4") and report.names("ok", "key-runs", "no success is recorded"), report
+
+
+def test_a_wait_does_not_become_a_refusal_when_its_run_is_pushed_out(pair, stack):
+    first, second = pair
+    with RawSession(first.address, client_name="holdfast run") as session:
+        held = session.acquire("report")
+        job = stack.enter_context(start_holdfast(first.address, "run", "report", "--wait=1m", "--", "true", env={"CI": "1"}))
+        job.err.wait_for("waiting for report")
+        session.release(held)
+        assert job.wait() == 0
+        for code in [0] * 50 + [2]:
+            session.release(session.acquire("report", wait=TIMEOUT), result={"exit_code": code})
+    events = until(lambda: (found := history(second, "report")) and found[-1].get("exit_code") == 2 and found, TIMEOUT, "the last run")
+    assert {event["event"] for event in events} == {"granted", "released"}
+
+
+def test_a_run_that_finds_no_slot_was_refused(pair):
+    with UnaryClient(pair[0].address) as client:
+        client.acquire("gpu/0")
+    assert holdfast(pair[0].address, "run", "gpu", "--slots=1", "--wait=0", "--", "true").returncode == 124
+    for daemon in pair:
+        assert wait_for_events(daemon, "gpu", "refused")[0]["reason"] == "busy"
 
 
 def test_a_run_that_moves_ends_at_its_next_daemon(pair, stack):
