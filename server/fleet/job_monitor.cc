@@ -40,14 +40,7 @@ std::vector<JobStatus> JobMonitor::statuses() const {
 void JobMonitor::ReadNext() {
   ClaimJobSlot(context_, jobs_[current_].rule.name, /*monitored=*/true,
                [this](const absl::StatusOr<JobSlot>& slot) {
-                 if (slot.ok()) return ReadSuccess(*slot);
-                 // A job without a slot has no recorded success, so it becomes overdue.
-                 const bool has_no_slot = absl::IsOutOfRange(slot.status());
-                 Job& job = jobs_[current_];
-                 if (has_no_slot && !job.known_since.has_value()) {
-                   job.known_since = absl::FromUnixMillis(context_.Now().unix_ms);
-                 }
-                 EndRead(has_no_slot);
+                 slot.ok() ? ReadSuccess(*slot) : EndRead(false);
                });
 }
 

@@ -56,14 +56,17 @@ bool IsJobEntry(absl::string_view entry_name) {
 
 std::optional<JobSlot> ChooseJobSlot(const KeyName& name, bool monitored,
                                      const std::vector<Directory::Entry>& claims, Moment now) {
+  const auto rank = [](const JobSlot& slot) {
+    return std::pair(slot.claim.established, slot.claim.used_unix_ms);
+  };
   std::optional<JobSlot> oldest;
   for (JobSlot& slot : JobSlotsOf(name)) {
     const auto entry = std::ranges::find(claims, slot.claim_entry(), &Directory::Entry::name);
     // A free slot counts as last used in 1970.
     if (entry != claims.end()) slot.claim = DecodeJobClaim(*entry, now).value_or(JobClaim());
     if (slot.claim.name == name) return WithRefreshedClaim(std::move(slot), monitored, now);
-    if (slot.claim.established) continue;
-    if (!oldest.has_value() || slot.claim.used_unix_ms < oldest->claim.used_unix_ms) oldest = slot;
+    if (slot.claim.established && !monitored) continue;
+    if (!oldest.has_value() || rank(slot) < rank(*oldest)) oldest = slot;
   }
   if (!oldest.has_value()) return std::nullopt;
   return JobSlot{oldest->number, {name, now.unix_ms, now.unix_ms, monitored}, /*is_changed=*/true};

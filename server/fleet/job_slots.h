@@ -48,7 +48,7 @@ bool IsJobEntry(absl::string_view entry_name);
 
 // The key's own slot, or else a free one, or else the oldest that is not established. Nullopt if
 // there is none. `claims` are the existing claim entries of its slots. A `monitored` key is
-// established at once.
+// established at once, and always gets a slot: if need be, that of the least recently used key.
 std::optional<JobSlot> ChooseJobSlot(const KeyName& name, bool monitored,
                                      const std::vector<Directory::Entry>& claims, Moment now);
 

@@ -75,6 +75,13 @@ TEST_F(JobSlotsTest, AFullTableHasRoomAgainWhenItsKeysAreNoLongerUsed) {
   EXPECT_GE(Use("new"), 0);
 }
 
+TEST_F(JobSlotsTest, AMonitoredKeyGetsASlotInAFullTable) {
+  UseManyKeys(/*monitored=*/true);
+  const int64_t slot = Use("new", /*monitored=*/true);
+  EXPECT_GE(slot, 0);
+  EXPECT_EQ(Use("new"), slot);
+}
+
 // Daemons of different releases must look in the same slots.
 TEST_F(JobSlotsTest, TheSlotsOfAKeyNeverChange) {
   std::vector<uint32_t> numbers;
