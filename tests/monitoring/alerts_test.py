@@ -109,8 +109,8 @@ def test_the_alert_fires(alert, system, folder):
         until(lambda: alert in prometheus.firing(), 40, f"{alert} fires")
 
 
-def test_a_job_alerts_until_it_succeeds(folder, memory):
-    with Daemon(memory, ADMIN, "--monitor-job=default:report=8s") as daemon, Prometheus(folder, daemon) as prometheus:
+def test_a_job_alerts_until_it_succeeds(folder):
+    with Daemon(f"memory:{folder}/state", ADMIN, "--monitor-job=default:report=8s") as daemon, Prometheus(folder, daemon) as prometheus:
         assert holdfast(daemon.address, "run", "report", "--", "false").returncode == 1
         until(lambda: "HoldfastJobOverdue" in prometheus.firing(), 40, "the alert fires")
         assert holdfast(daemon.address, "run", "report", "--", "true").returncode == 0
