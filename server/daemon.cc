@@ -53,6 +53,8 @@ constexpr uint64_t kFewOpenFiles = 4096;
 constexpr absl::Duration kStreamsEndWithin = absl::Seconds(1);
 // For the store to take the last heartbeat and the losses of the drain.
 constexpr std::chrono::milliseconds kSignOffWithin{500};
+// In addition, for the end of a sidecar's job. That takes several round trips.
+constexpr std::chrono::milliseconds kJobsWrittenWithin{2500};
 constexpr absl::Duration kDefaultStoreCheck = absl::Seconds(30);
 constexpr std::chrono::milliseconds kStoreCheckPoll{50};
 
@@ -346,8 +348,13 @@ std::unique_ptr<Fleet> Daemon::MakeFleet(uv_loop_s* loop, Directory& directory,
 void Daemon::SignOff() {
   const auto written = std::make_shared<std::promise<void>>();
   const std::future<void> done = written->get_future();
-  loop_.WithFleet([written](Fleet& fleet) { fleet.SignOff([written] { written->set_value(); }); });
+  const auto has_jobs = std::make_shared<std::atomic<bool>>(false);
+  loop_.WithFleet([written, has_jobs](Fleet& fleet) {
+    *has_jobs = fleet.IsWritingJobs();
+    fleet.SignOff([written] { written->set_value(); });
+  });
   done.wait_for(kSignOffWithin);
+  if (*has_jobs) done.wait_for(kJobsWrittenWithin);
 }
 
 PolicyFile::Apply Daemon::PolicySetter() {

@@ -107,6 +107,8 @@ void Fleet::Report(bool with_activity, OnFleetReport done) {
   ReadView(context_, query, NewView(context_), on_view);
 }
 
+bool Fleet::IsWritingJobs() const { return jobs_.has_work() && context_.engine.status().store_up; }
+
 void Fleet::SignOff(const std::function<void()>& done) {
   heartbeat_.SignOff([this, done](const absl::Status&) {
     history_.SignOff([this, done] { jobs_.SignOff(done); });

@@ -53,6 +53,8 @@ class Fleet {
   void set_admin_address(const std::string& address) { heartbeat_.set_admin_address(address); }
   // Writes the remaining history and the last heartbeat, and then calls `done`.
   void SignOff(const std::function<void()>& done);
+  // Whether events of jobs are unwritten, and the store is up.
+  bool IsWritingJobs() const;
 
  private:
   // Returns true if it has taken the event.

@@ -43,7 +43,7 @@ JobWriter::JobWriter(const FleetContext* context)
 void JobWriter::OnTimer() {
   const BootTime now = context_.clock.Now();
   std::erase_if(rested_at_, [now](const auto& key) { return key.second <= now; });
-  if (events_.end() == next_ && unsent_.empty() && requests_ == 0) return;
+  if (!has_work()) return;
   timer_.Start(kJobRoundInterval);
   Collect(kJobEventsPerRound);
   if (requests_ > 0 || !context_.engine.status().store_up) return;

@@ -26,6 +26,7 @@ class JobWriter {
   void Poll() {
     if (events_.end() != next_ && !timer_.active()) timer_.Start(absl::ZeroDuration());
   }
+  bool has_work() const { return events_.end() != next_ || !unsent_.empty() || requests_ > 0; }
   // Writes all that is left, once, and then calls `done`.
   void SignOff(std::function<void()> done);
 

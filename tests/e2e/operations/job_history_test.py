@@ -12,6 +12,7 @@ from framework.cli import HOLDFAST, holdfast, start_holdfast
 from framework.daemon import Daemon
 from framework.doctor import Report, assert_names
 from framework.raw_session import RawSession
+from framework.relay import Relay
 from framework.unary_client import UnaryClient
 from framework.waiting import TIMEOUT, until
 
@@ -60,6 +61,22 @@ def test_another_daemon_knows_a_run_after_its_daemon_has_stopped(kind, new_store
     assert "released with exit code 3" in text and "refused (busy)" in text and "secret-argument" not in text
     report = Report(other, "report")
     assert report.names("ok", "key-runs", "exited with 3") and report.names("ok", "key-runs", "no success is recorded"), report
+
+
+def test_a_sidecar_that_exits_waits_for_a_slow_store_to_record_its_job(stack, redis_server, folder):
+    relay = Relay(f"{folder}/relay", redis_server.url.removeprefix("redis+unix://"))
+    stack.callback(relay.close)
+    sidecar, other = (stack.enter_context(Daemon(url, "--no-grace")) for url in (f"redis+unix://{relay.path}", redis_server.url))
+    with RawSession(sidecar.address, client_name="holdfast run") as session:
+        for code in [0] * 8 + [3]:  # after a burst of writes, a key's events wait
+            held = session.acquire("report")
+            if code == 0:
+                until(lambda held=held: held.hold_id in str(history(other, "report")), TIMEOUT, "the start is written")
+            session.release(held, result={"exit_code": code})
+    relay.delay = 0.35
+    sidecar.program.signal(signal.SIGTERM)
+    assert sidecar.program.wait() == 0
+    assert history(other, "report")[-1].get("exit_code") == 3
 
 
 def test_the_embedded_store_keeps_runs_over_a_restart(memory):
