@@ -146,6 +146,14 @@ consoleTest('markup in a key or note stays text', async (page, daemon) => {
   assert.equal(await page.locator('.view img, .view script, .view b, dialog img').count(), 0);
 });
 
+consoleTest('a bidirectional control is shown as an escape', async (page, daemon) => {
+  daemon.hold('key\u202e', ['--note=note\u2067']);
+  await row(page, 'key\\u202e').click();
+  await sees(page, '#details .timeline', 'note\\u2067');
+  await page.click('#details .danger');
+  assert.doesNotMatch(await page.textContent('body'), /\p{Bidi_Control}/u);
+});
+
 consoleTest('another daemon is listed with its holder and waiter, also after its death', async (page, daemon, context) => {
   const other = new Daemon();
   await other.start(...daemon.shared, '--max-lease=50s');

@@ -27,7 +27,16 @@ export function element(tag, attributes = {}, ...children) {
  * @returns {(Node | string)[]}
  */
 function present(children) {
-  return children.flatMap((child) => (child ? [child] : []));
+  return children.flatMap((child) => (child ? [typeof child === 'string' ? escapeBidi(child) : child] : []));
+}
+
+/**
+ * A bidirectional control in a key or a note would reorder the text around it.
+ * @param {string} text
+ * @returns {string}
+ */
+function escapeBidi(text) {
+  return text.replace(/\p{Bidi_Control}/gu, (control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
 /**

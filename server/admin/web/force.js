@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The force-release dialog. It names the hold that was on screen, so it cannot end a later holder's lock.
 import {ApiError, post} from './api.js';
-import {byId} from './dom.js';
+import {byId, update} from './dom.js';
 import {counted, duration, seconds} from './format.js';
 
 const TOAST_MS = 8000;
@@ -16,7 +16,7 @@ function report(response) {
   let text = `Ended ${counted(response.ended ?? 0, 'hold')}.`;
   if (response.ended && within) text += ` The holder has at most ${duration(within)} to stop.`;
   if (!response.ended && (response.holders || within)) text += ' This lock ends only if you free it at once.';
-  byId('toast').textContent = text;
+  update(byId('toast'), [text]);
   clearTimeout(toastTimer);
   toastTimer = setTimeout(() => byId('toast').replaceChildren(), TOAST_MS);
 }
@@ -27,7 +27,7 @@ function report(response) {
  */
 export function askToForceRelease(target, done) {
   form.reset();
-  byId('force-target').textContent = target.key;
+  update(byId('force-target'), [target.key]);
   byId('force-error').textContent = '';
   form.onsubmit = async (event) => {
     event.preventDefault();
