@@ -31,7 +31,8 @@ def run(key, source):
 def test_a_lock_lasts_until_the_outermost_commit(key):
     source = """
         with transaction.atomic():
-            transaction.on_commit(lambda: print("committed", locked()))
+            connection = transaction.get_connection()
+            connection.commit = lambda commit=connection.commit: (commit(), print("committed", locked()))
             with transaction.atomic():
                 lock = lock_for_transaction(client, key)
             with client.lock(key, wait=0):
@@ -92,11 +93,11 @@ def test_only_a_release_before_the_commit_warns(key):
         logging.getLogger("holdfast").addHandler(QueueHandler(records))
         with client.lock(key + "outside"), transaction.atomic(), client.lock(key + "outside"):
             pass
-        with transaction.atomic():
+        with client.lock(key + "outside"), transaction.atomic():
             with client.semaphore(key + "permit", 2):
                 pass
             for _ in range(2):
-                with client.lock(key):
+                with client.lock([key + "outside", key]):
                     pass
         print(records.get(timeout=20).getMessage())
         client.close()
@@ -120,3 +121,78 @@ def test_a_request_does_not_reenter_an_earlier_one_but_a_transaction_does(key):
             assert [Client().get("/atomic").content for _ in range(2)] == [b"True", b"True"]
     """
     run(key, source)
+
+
+def test_a_block_or_release_keeps_the_lock_until_the_commit_but_reports_a_loss(key):
+    source = """
+        with transaction.atomic():
+            with lock_for_transaction(client, key) as lock:
+                pass
+            lock.release()
+            lock.release_nowait()
+            assert lock.held and locked()
+        assert not locked()
+        own = holdfast.Client()
+        with contextlib.suppress(holdfast.LockLostError), transaction.atomic(), lock_for_transaction(own, key):
+            transaction.on_commit(lambda: print("committed"))
+            own.close()
+    """
+    assert run(key, source).stdout == ""
+
+
+def test_a_failing_commit_callback_does_not_keep_the_lock(key):
+    source = """
+        try:
+            with transaction.atomic():
+                transaction.on_commit(lambda: 1 / 0)
+                lock_for_transaction(client, key)
+        except ZeroDivisionError:
+            print(locked())
+    """
+    assert run(key, source).stdout == "False\n"
+
+
+def test_the_error_of_a_later_acquire_does_not_keep_the_lock(key):
+    source = """
+        rival = client.acquire(key + "busy", reentrant=False)
+        try:
+            with transaction.atomic():
+                lock_for_transaction(client, key)
+                lock_for_transaction(client, [key, key + "busy"], wait=0)
+        except holdfast.LockBusyError:
+            print(locked())
+    """
+    assert run(key, source).stdout == "False\n"
+
+
+def test_a_transaction_can_take_two_permits(key):
+    source = """
+        with transaction.atomic():
+            for _ in range(2):
+                lock_for_transaction(client, key, permits=2, reentrant=False)
+            print(len(client.inspect(key).holders))
+    """
+    assert run(key, source).stdout == "2\n"
+
+
+def test_a_manual_transaction_is_refused(key):
+    source = """
+        transaction.set_autocommit(False)
+        with contextlib.suppress(transaction.TransactionManagementError), transaction.atomic():
+            lock_for_transaction(client, key)
+        print(locked())
+    """
+    assert run(key, source).stdout == "False\n"
+
+
+def test_a_test_case_captures_the_release_with_its_own_callbacks(key):
+    source = """
+        from django.test import TestCase
+
+        atomics = TestCase._enter_atomics()
+        transaction.on_commit(lambda: print("not captured"))
+        with TestCase.captureOnCommitCallbacks(execute=True):
+            lock_for_transaction(client, key)
+        print(locked())
+    """
+    assert run(key, source).stdout == "False\n"

@@ -157,8 +157,10 @@ class Lock(Handle):
 
     def _check_committed(self) -> None:
         claim = self._claim
-        if claim.released and not claim.request.limit and in_django_transaction() and not claim.sharers():
-            self._broker.warnings.open_transaction(self.key)
+        if claim.released and not claim.request.limit and in_django_transaction():
+            kept = {key for other in claim.sharers() for key in other.request.keys}
+            if freed := [key for key in claim.request.keys if key not in kept]:
+                self._broker.warnings.open_transaction(freed[0])
 
 
 class Leadership(Lock):

@@ -54,6 +54,7 @@ def run_blocking(steps: Steps[T]) -> T:
 class Handle:
     _broker: Broker
     _claim: Claim
+    _transactional = False  # only the end of its transaction releases it
 
     def __init__(self) -> None:
         self._acquiring: AcquireCall | None = None
@@ -160,6 +161,9 @@ class Handle:
         if claim.released or broker.loop.inherited:
             return None
         loss, done = self._loss(), Call()
+        if self._transactional:
+            done.finish(loss)
+            return done
 
         def release() -> None:
             broker.release(claim, done)

@@ -9,6 +9,7 @@ from django.db import transaction
 from .. import _host
 from .._arguments import Seconds
 from .._blocking import Client, Lock
+from .._calls import Call
 from .._handle import await_release, run_blocking
 from .._request import Keys, LockOptions, check_call
 from ..errors import HoldfastError
@@ -16,16 +17,22 @@ from ..errors import HoldfastError
 __all__ = ["lock_for_transaction"]
 
 
+def _end(lock: Lock) -> Call | None:
+    lock._transactional = False
+    return lock._begin_release()
+
+
 class _Release:
     """A callback for `on_commit`. Django has no hook for a rollback, but drops the callback then."""
 
     def __init__(self, client: Client, lock: Lock) -> None:
         self.client, self.lock = client, lock
-        weakref.finalize(self, lock.release_nowait).atexit = False
+        weakref.finalize(self, _end, lock).atexit = False
+        lock._transactional = True
 
     def __call__(self) -> None:
         try:
-            run_blocking(await_release(self.lock._begin_release()))
+            run_blocking(await_release(_end(self.lock)))
         except HoldfastError as error:  # raising it would not undo the commit, and would skip the later callbacks
             _host.log.error("a transaction was committed without its lock: %s", error)
 
@@ -39,25 +46,33 @@ def lock_for_transaction(
 ) -> Lock:
     """Acquires a lock that is released after the open transaction of the database `using` commits or rolls back.
 
-    A rollback to a savepoint from before this call releases it too. The transaction can acquire the key again.
-    A loss does not prevent the commit, so call `check()` on the result after the last write.
+    The rollback of an inner `atomic` around this call releases it too. The transaction can acquire the key again.
+    A loss does not prevent the commit, so do the writes in a `with` block on the result. The end of that block, like
+    `release()`, only raises a loss.
 
     Raises `TransactionManagementError` outside `atomic`, and otherwise what `Client.acquire` does.
     """
     keys, connection = check_call(key, options), transaction.get_connection(using)
     if not connection.in_atomic_block:
         raise transaction.TransactionManagementError("lock_for_transaction needs an open transaction; use atomic()")
+    if not connection.commit_on_exit:  # a manual commit runs no callbacks
+        raise transaction.TransactionManagementError("lock_for_transaction needs Django's autocommit to be on")
     releases = _releases.setdefault(connection, weakref.WeakSet())
-    held = (release.lock for release in releases if release.client is client and release.lock.held)
-    if outer := next((lock for lock in held if lock.tokens.keys() & keys), None):
+    # A suspended generator would keep its callback alive in a traceback, beyond the rollback.
+    held = [release.lock for release in releases if release.client is client and release.lock.held]
+    outer = next((lock for lock in held if lock.tokens.keys() & keys), None)
+    if outer and not options.get("permits"):
         options = {"owner": outer.owner, **options}
     lock = client.acquire(key, wait=wait, **options)
     try:
         lock._begin_block()
         release = _Release(client, lock)
         transaction.on_commit(release, using)
+        # It goes first, because a callback that raises skips the rest. A TestCase finds callbacks by their position.
+        if not any(block._from_testcase for block in getattr(connection, "atomic_blocks", ())):
+            connection.run_on_commit.insert(0, connection.run_on_commit.pop())
         releases.add(release)
         return lock
     except BaseException:
-        lock.release_nowait()
+        _end(lock)
         raise
