@@ -132,9 +132,14 @@ final class ClientSession {
     return holds.lossOf(lock, advance());
   }
 
-  /** Whether another lock keeps one of this lock's keys held. */
-  synchronized boolean isShared(HeldLock lock) {
-    return lock.holds.stream().flatMap(hold -> hold.locks.stream()).anyMatch(other -> other != lock);
+  /** The first of this lock's keys that no other lock keeps held, or null. */
+  synchronized String unsharedKey(HeldLock lock) {
+    for (int i = 0; i < lock.holds.size(); i++) {
+      if (lock.holds.get(i).locks.stream().allMatch(other -> other == lock)) {
+        return lock.keys().get(i);
+      }
+    }
+    return null;
   }
 
   Warnings warnings() {

@@ -123,8 +123,11 @@ public class HeldLock implements AutoCloseable {
       return CompletableFuture.completedFuture(null);
     }
     CompletableFuture<?> release = session.release(this, false);
-    if (SpringTransactions.mayWrite() && request.terms().getMode() != Mode.MODE_PERMIT && !session.isShared(this)) {
-      session.warnings().openTransaction(keys().get(0));
+    if (SpringTransactions.mayWrite() && request.terms().getMode() != Mode.MODE_PERMIT) {
+      String freed = session.unsharedKey(this);
+      if (freed != null) {
+        SpringTransactions.EarlyRelease.register(session.warnings(), freed);
+      }
     }
     return release;
   }

@@ -12,7 +12,7 @@ final class SpringTransactions {
   private SpringTransactions() {}
 
   static boolean isOpen() {
-    // Synchronization ends with the commit or the rollback, before the callbacks that follow it.
+    // Synchronization is still active in afterCommit callbacks, but not in afterCompletion.
     return AVAILABLE
         && TransactionSynchronizationManager.isActualTransactionActive()
         && TransactionSynchronizationManager.isSynchronizationActive();
@@ -28,6 +28,31 @@ final class SpringTransactions {
       return true;
     } catch (ClassNotFoundException e) {
       return false;
+    }
+  }
+
+  /**
+   * Warns unless the transaction has already committed, which Spring reveals only by skipping the callback. Those of a
+   * client are equal, so that a transaction keeps one. Load this class only if a transaction is open.
+   */
+  record EarlyRelease(Warnings warnings, String key) implements TransactionSynchronization {
+    static void register(Warnings warnings, String key) {
+      TransactionSynchronizationManager.registerSynchronization(new EarlyRelease(warnings, key));
+    }
+
+    @Override
+    public void beforeCompletion() {
+      warnings.openTransaction(key);
+    }
+
+    @Override
+    public boolean equals(Object other) {
+      return other instanceof EarlyRelease release && release.warnings == warnings;
+    }
+
+    @Override
+    public int hashCode() {
+      return warnings.hashCode();
     }
   }
 

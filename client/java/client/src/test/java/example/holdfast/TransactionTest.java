@@ -14,6 +14,8 @@ import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionStatus;
 import org.springframework.transaction.support.AbstractPlatformTransactionManager;
 import org.springframework.transaction.support.DefaultTransactionStatus;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 class TransactionTest extends DaemonTestBase {
   private final List<String> ends = new ArrayList<>();
@@ -85,10 +87,16 @@ class TransactionTest extends DaemonTestBase {
       assertEquals(outside.token(), client.withLock("k", HeldLock::token));
       client.semaphore("permits", 2).withPermit(HeldLock::token);
       client.acquireForTransaction("kept", DEFAULTS);
+      TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+        @Override
+        public void afterCommit() {
+          client.tryAcquire("committed").orElseThrow().close();
+        }
+      });
       transactions.commit(transaction);
       assertEquals(List.of(), warnings.containing("transaction"));
       transaction = transactions.getTransaction(null);
-      client.withLock("early", HeldLock::token);
+      client.acquireAll(List.of("k", "early"), DEFAULTS).close();
       client.withLock("again", HeldLock::token);
       transactions.commit(transaction);
       List<String> logged = warnings.containing("transaction");
