@@ -111,6 +111,15 @@ test('the environment reaches neither daemon nor clients, and a forgotten server
   assert.deepEqual(readdirSync(folder), []);
 });
 
+test('a file that the daemon adds during the clean-up does not fail the exit', async (t) => {
+  const folder = temporaryFolder(t);
+  const source = `${LOAD} const fs = require('node:fs'); const {rmSync} = fs;
+    fs.rmSync = () => { fs.rmSync = rmSync; throw new Error('ENOTEMPTY'); };
+    startServer().then((server) => server.client().withLock('k', () => {}))`;
+  await node(['-e', source], {env: {HOLDFAST_TEST_BINARY: binary, TMPDIR: folder}});
+  assert.deepEqual(readdirSync(folder), []);
+});
+
 test('env overrides the credentials of a default client', async (t) => {
   const names = ['AUTH_TOKEN', 'AUTH_TOKEN_FILE', 'TLS_CA', 'TLS_CERT', 'TLS_KEY', 'TLS_SERVER_NAME'];
   const env = {...Object.fromEntries(names.map((name) => [`HOLDFAST_${name}`, '/not valid'])), ...(await start(t)).env};

@@ -11,6 +11,7 @@ import {cleanEnv, startJob} from './thread';
 const SERVER_PACKAGE = `holdfast-server-${process.platform}-${process.arch}`;
 /** Leaves room for the socket in `sun_path`, and has no character with a meaning in an address. */
 const USABLE_FOLDER = /^\/[\w./-]{0,68}$/;
+const REMOVE_ATTEMPTS = 5;
 
 const folders = new Set<string>();
 process.once('exit', () => folders.forEach(remove));
@@ -22,7 +23,14 @@ export interface Daemon {
 
 function remove(folder: string): void {
   folders.delete(folder);
-  rmSync(folder, {recursive: true, force: true});
+  // At exit the daemon still runs, and can add a file. The retries of rmSync would not remove that.
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return rmSync(folder, {recursive: true, force: true});
+    } catch (error) {
+      if (attempt === REMOVE_ATTEMPTS) throw error;
+    }
+  }
 }
 
 function packagedBinary(): string | undefined {
