@@ -26,8 +26,8 @@ export interface Connection {
   watch(listener: (ready: boolean) => void): () => void;
   /** Whether it has ever had a socket, so that a request may have left. */
   hasConnected(): boolean;
-  /** Lets the process exit although calls are running. */
-  unref(): void;
+  /** Lets the process exit although calls are running. Absent if it has no socket. */
+  unref?(): void;
   /** Breaks it, and with it any running call. */
   close(): void;
 }

@@ -65,7 +65,7 @@ export class Link {
 
   /** Lets the process exit although streams are open. */
   unref(): void {
-    for (const stream of [this.selector.current, ...this.selector.probes]) stream?.connection.unref();
+    for (const stream of [this.selector.current, ...this.selector.probes]) stream?.connection.unref?.();
   }
 
   #greet(stream: Stream): void {

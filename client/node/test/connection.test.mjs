@@ -295,7 +295,7 @@ function scriptDaemon(address) {
     }
   };
   const connection = {address, turn: 0, rpc: {makeBidiStreamRequest: () => call}, isReady: () => true, watch: () => () => undefined};
-  testTransports.set(address, () => ({...connection, unref: () => undefined, close: () => sent.push('break')}));
+  testTransports.set(address, () => ({...connection, close: () => sent.push('break')}));
   return {address, sent, emit, call};
 }
 

@@ -79,7 +79,6 @@ export function relay(address: string, turn: number): Connection {
     isReady: () => true,
     watch: () => () => undefined,
     hasConnected: () => true,
-    unref: () => undefined,
     close: () => calls.forEach((call) => call.destroy()),
     rpc: {
       makeBidiStreamRequest: (path, encode, decode, metadata) => start([path, encode, decode], metadata),
