@@ -9,7 +9,8 @@ namespace Holdfast;
 /// <summary>
 /// Synchronous calls for any <see cref="IHoldfastClient"/> or <see cref="ISemaphore"/>. Work runs on the calling thread. Their
 /// I/O needs the thread pool, but their timeouts and tokens do not: with a starved pool an acquire throws
-/// <see cref="HoldfastUnavailableException"/> after its timeout or the connect timeout, whichever is longer.
+/// <see cref="HoldfastUnavailableException"/> after its timeout or the connect timeout, whichever is longer. On a pool
+/// thread it waits up to a minute more while the pool has under 1,000 queued items and may add a thread for each.
 /// </summary>
 public static class BlockingExtensions
 {

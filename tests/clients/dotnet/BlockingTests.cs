@@ -46,6 +46,11 @@ internal sealed class BlockingTests : TestBase
         await (await Client.AcquireAsync("k", Long / 2)).ReleaseAsync();
     }
 
+    public async Task ASmallBurstIsServedOnceThePoolHasGrown() => Check(await AcquireBehindBlockedWork(ThreadPool.ThreadCount + 24) is null);
+
+    public async Task ALargeBurstFailsAndNamesThePool() =>
+        Check(await AcquireBehindBlockedWork(2000) is HoldfastUnavailableException error && error.Message.Contains("thread pool was starved"));
+
     public async Task WithLockRunsOnAThreadWhoseContextIsBlocked()
     {
         await OnOwnThread(() =>
@@ -105,6 +110,32 @@ internal sealed class BlockingTests : TestBase
         using (Client.WithLock("k", (_, _) => new StarvedPool())) Check(Client.Pool.Releases.FlushAsync() is { IsCompleted: false });
         Check(Server.CreateClient().TryAcquire("k", Long / 2) is not null);
     });
+
+    /// <summary>Returns the error of an acquire on a pool thread, whose I/O is queued behind work that blocks until it ends.</summary>
+    private async Task<Exception?> AcquireBehindBlockedWork(int items)
+    {
+        var client = Server.CreateClient(options => options.ConnectTimeout = TimeSpan.FromSeconds(1));
+        await client.LeadAsync("connects", "v", (_, _) => Task.CompletedTask);
+        await using var keepsTheSession = await client.AcquireAsync("other", Long);
+        var over = new TaskCompletionSource();
+        return await Task.Run(() =>
+        {
+            for (var i = 0; i < items; i++) ThreadPool.QueueUserWorkItem(_ => over.Task.Wait());
+            try
+            {
+                client.Acquire("k", TimeSpan.Zero).Dispose();
+                return null;
+            }
+            catch (HoldfastException e)
+            {
+                return e;
+            }
+            finally
+            {
+                over.SetResult();
+            }
+        });
+    }
 
     private sealed class BlockedContext : SynchronizationContext
     {

@@ -169,7 +169,7 @@ internal sealed class LockHandle(SessionPool pool, Session session, Claim claim)
     {
         var run = RunAsync((handle, token) => Task.FromResult(work(handle, token)), cancellation); // has completed
         var calls = StartRelease(canWait: true).Calls;
-        var answered = calls.TrueForAll(call => Blocking.Wait(call.Done, Clock.Now, CancellationToken.None));
+        var answered = calls.TrueForAll(call => Blocking.Wait(call.Done, Clock.Now, TimeSpan.Zero, CancellationToken.None));
         lock (pool.Gate)
         {
             foreach (var call in calls.Where(call => !call.Finished)) pool.Releases.Add(session, call);

@@ -5,16 +5,20 @@ namespace Holdfast.Runtime;
 /// <summary>Blocks on the library's tasks. Their own timeouts need the thread pool, which the blocked callers may have taken.</summary>
 internal static class Blocking
 {
-    private static readonly TimeSpan Starved = TimeSpan.FromSeconds(1); // how long the pool may take to run a work item
+    private const int MaxBurst = 1000; // queued work items, of which a request can have several
 
-    /// <summary>Returns false if it is cancelled, or finds the pool starved at or after the deadline.</summary>
-    public static bool Wait(Task task, TimeSpan deadline, CancellationToken cancellation)
+    private static readonly TimeSpan Starved = TimeSpan.FromSeconds(1); // how long the pool may take to run a work item
+    private static readonly TimeSpan BurstAllowance = TimeSpan.FromMinutes(1); // beyond an acquire's deadline
+
+    /// <summary>Returns false if it is cancelled, or finds the pool starved at or after the deadline, which a small burst extends.</summary>
+    public static bool Wait(Task task, TimeSpan deadline, TimeSpan burstAllowance, CancellationToken cancellation)
     {
         for (Task? probe = null; !task.IsCompleted;)
         {
-            if (cancellation.IsCancellationRequested || probe is { IsCompleted: false }) return false;
+            var starved = probe is { IsCompleted: false };
+            if (cancellation.IsCancellationRequested || (starved && !(Clock.Now < deadline + burstAllowance && IsInSmallBurst()))) return false;
             var early = Clock.Remaining(deadline - Starved);
-            if (early == TimeSpan.Zero) probe = Task.Factory.StartNew(() => { }, default, TaskCreationOptions.PreferFairness, TaskScheduler.Default);
+            if (early == TimeSpan.Zero && !starved) probe = Task.Factory.StartNew(() => { }, default, TaskCreationOptions.PreferFairness, TaskScheduler.Default);
             try
             {
                 // Unlike a wait handle, this makes the pool add a thread in place of this one.
@@ -35,8 +39,9 @@ internal static class Blocking
         var deadline = Clock.Now + Clock.Max(Arguments.Wait(timeout), connectTimeout);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         var acquire = WithoutContext(() => start(stop.Token));
+        var completed = Wait(acquire, deadline, BurstAllowance, cancellation);
         // A cancelled task would throw with the linked token.
-        if (Wait(acquire, deadline, cancellation) && !(acquire.IsCanceled && cancellation.IsCancellationRequested)) return acquire.GetAwaiter().GetResult();
+        if (completed && !(acquire.IsCanceled && cancellation.IsCancellationRequested)) return acquire.GetAwaiter().GetResult();
         stop.Cancel();
         acquire.ContinueWith(Discard, default, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
         cancellation.ThrowIfCancellationRequested();
@@ -48,6 +53,14 @@ internal static class Blocking
         {
             if (late.Exception is null && !late.IsCanceled) late.Result?.Dispose();
         }
+    }
+
+    // The I/O is queued behind the rest of the caller's burst, so it runs once the pool has added a thread for each item.
+    // With a longer queue, failing frees this thread for it.
+    private static bool IsInSmallBurst()
+    {
+        ThreadPool.GetAvailableThreads(out var available, out _);
+        return Thread.CurrentThread.IsThreadPoolThread && ThreadPool.PendingWorkItemCount < Math.Min(available, MaxBurst);
     }
 
     // An application's own IHoldfastClient may resume on the context or the scheduler that is about to block.
