@@ -45,11 +45,13 @@ struct ClientCore::Call {
   absl::Duration wait;
   std::stop_token stop;
   bool has_new_owner = false;
+  bool owner_is_unsent = false;
 
   // The owner stays in a retry, so that a grant whose response was lost is not taken for a rival's.
   void BecomeNewOwner() {
     request.set_owner(NewCommandId());
     has_new_owner = true;
+    owner_is_unsent = true;
     borrowed.clear();
   }
 
@@ -189,7 +191,8 @@ ClientCore::StateOr ClientCore::AcquireOnce(Call& call) {
   const absl::Duration remaining = (call.start + call.wait) - MachineClock().Now();
   *call.request.mutable_wait() =
       ToMessage(std::clamp(remaining, absl::ZeroDuration(), limits::kMaxWait));
-  auto claim = (*session)->Acquire(call.request, call.scoped, call.stop);
+  const bool new_owner = std::exchange(call.owner_is_unsent, false);
+  auto claim = (*session)->Acquire(call.request, call.scoped, new_owner, call.stop);
   if (!claim.ok()) {
     if (call.IsConflictOnBorrowedKey(claim.status())) return nullptr;
     return claim.status();

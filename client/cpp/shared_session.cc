@@ -16,9 +16,11 @@ namespace {
 
 absl::StatusOr<std::vector<v1::Grant>> RequestGrants(Session& session,
                                                      const v1::AcquireAllRequest& request,
-                                                     const std::stop_token& stop) {
+                                                     bool new_owner, const std::stop_token& stop) {
   if (request.keys_size() == 1) {
-    const auto one = session.Acquire(SingleKeyRequest(request), stop);
+    v1::AcquireRequest single = SingleKeyRequest(request);
+    single.set_new_owner(new_owner);
+    const auto one = session.Acquire(std::move(single), stop);
     if (!one.ok()) return one.status();
     if (!one->has_grant()) return BusyError(request.keys(0).key(), one->reason(), one->holders());
     return std::vector{one->grant()};
@@ -103,22 +105,23 @@ void SharedSession::CloseIfUnused() {
 }
 
 absl::StatusOr<std::shared_ptr<Claim>> SharedSession::Acquire(const v1::AcquireAllRequest& request,
-                                                              bool scoped,
+                                                              bool scoped, bool new_owner,
                                                               const std::stop_token& stop) {
   std::unique_lock lock(mutex_);
   if (closed_) return StoppedError();
   ++acquires_;
   lock.unlock();
-  auto claim = RequestClaim(request, scoped, stop);
+  auto claim = RequestClaim(request, scoped, new_owner, stop);
   lock.lock();
   if (--acquires_ == 0) acquires_ended_.notify_all();
   return claim;
 }
 
 absl::StatusOr<std::shared_ptr<Claim>> SharedSession::RequestClaim(
-    const v1::AcquireAllRequest& request, bool scoped, const std::stop_token& stop) {
+    const v1::AcquireAllRequest& request, bool scoped, bool new_owner,
+    const std::stop_token& stop) {
   warnings_->CheckLease(request, FromMessage(session_->opened().default_max_hold()));
-  auto grants = RequestGrants(*session_, request, stop);
+  auto grants = RequestGrants(*session_, request, new_owner, stop);
   if (!grants.ok()) {
     if (RetiresSession(grants.status()) && !session_->IsMoving()) Retire();
     if (HoldIsGone(grants.status())) {

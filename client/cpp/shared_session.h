@@ -44,8 +44,9 @@ class SharedSession {
   // See Session::Address.
   std::string Address() { return session_->Address(); }
 
+  // `new_owner`: see AcquireRequest.new_owner.
   absl::StatusOr<std::shared_ptr<Claim>> Acquire(const v1::AcquireAllRequest& request, bool scoped,
-                                                 const std::stop_token& stop);
+                                                 bool new_owner, const std::stop_token& stop);
   // Whether the owner gave up an acquire of the key, which may yet be granted.
   bool HasAbandoned(const std::string& owner, const std::string& key);
   // A new claim on shares of this session, without a request. Null if one has been released.
@@ -66,7 +67,8 @@ class SharedSession {
   };
 
   absl::StatusOr<std::shared_ptr<Claim>> RequestClaim(const v1::AcquireAllRequest& request,
-                                                      bool scoped, const std::stop_token& stop);
+                                                      bool scoped, bool new_owner,
+                                                      const std::stop_token& stop);
   void Register(const std::shared_ptr<Claim>& claim);  // with mutex_ held
   absl::Status ReleaseShares(Claim& claim, ReleaseMode mode);
   absl::Status ReleaseShare(const v1::Grant& grant, bool last_of_hold, ReleaseMode mode);

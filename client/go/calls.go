@@ -141,7 +141,11 @@ func (c *call) command(now time.Duration) *pb.SessionCommand {
 	if c.finished {
 		wait = 0 // it only fetches a grant whose reply was lost, to undo it
 	}
-	return c.request.command(c.commandID, c.owner, wait, waited)
+	command := c.request.command(c.commandID, c.owner, wait, waited)
+	if one := command.GetAcquire(); one != nil {
+		one.NewOwner = c.owner == "" && !c.repeated && c.commandID != c.earlier.commandID
+	}
+	return command
 }
 
 // callTable tracks a session's unanswered commands. Request ids are assigned on sending, because

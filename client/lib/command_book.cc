@@ -77,6 +77,9 @@ uint64_t CommandBook::Begin(v1::SessionCommand command, BootTime now, bool await
   std::string* const command_id = CommandIdOf(command);
   if (command_id != nullptr && command_id->empty() && !id_prefix_.empty()) {
     *command_id = absl::StrCat(id_prefix_, id);
+    if (command.has_acquire() && command.acquire().owner().empty()) {
+      command.mutable_acquire()->set_new_owner(true);
+    }
   }
   Entry& entry = entries_[id];
   entry.command = std::move(command);
@@ -182,6 +185,8 @@ std::vector<v1::SessionCommand> CommandBook::SendNew(BootTime now, bool late) {
     entry.sent = now;
     entry.delayed = late;
     commands.push_back(late ? CommandAt(now, entry) : entry.command);
+    // Any later copy is a repeat.
+    if (entry.command.has_acquire()) entry.command.mutable_acquire()->clear_new_owner();
   }
   first_new_ = last_request_id_ + 1;
   return commands;

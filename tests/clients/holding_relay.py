@@ -3,6 +3,7 @@
 
 import concurrent.futures
 import contextlib
+import copy
 import queue
 import threading
 from collections.abc import Iterator
@@ -22,6 +23,9 @@ class HoldingRelay(grpc.GenericRpcHandler):
         self.forget: list[str] = []  # `acquire` or `release`: the next one's command id is COMMAND_FORGOTTEN
         self.errors: dict[str, types_pb2.Error] = {}  # by the owner whose acquires in a session get it
         self.refused: list[str] = []  # the keys of those acquires
+        self.acquires: list[Any] = []  # every single-key acquire that a client has sent in a session
+        self.acquire_errors: list[types_pb2.Error] = []  # for the next of those, each entry once
+        self.breaks_at_acquire = False  # the next one ends its stream instead of arriving
         self.unary_methods: list[str] = []  # of the calls so far
         self.unavailable: set[str] = set()  # unary methods that fail without reaching the daemon
         self.breaks_at_close = False  # the next `close` ends its stream instead of arriving
@@ -107,6 +111,8 @@ class HoldingRelay(grpc.GenericRpcHandler):
         return kind in ("acquire", "release") and request.command_id in self._forgotten
 
     def _refusal_of(self, command: Any) -> types_pb2.Error | None:
+        if command.HasField("acquire") and self.acquire_errors:
+            return self.acquire_errors.pop(0)
         if command.acquire.owner in self.errors:
             self.refused.append(command.acquire.key)
             return self.errors[command.acquire.owner]
@@ -116,8 +122,10 @@ class HoldingRelay(grpc.GenericRpcHandler):
         with contextlib.suppress(grpc.RpcError):
             for request in requests:
                 message = session_pb2.SessionRequest.FromString(request)
-                if message.close and self.breaks_at_close:
-                    self.breaks_at_close = False
+                acquires = [copy.deepcopy(command.acquire) for command in message.commands if command.HasField("acquire")]
+                self.acquires += acquires
+                if (message.close and self.breaks_at_close) or (acquires and self.breaks_at_acquire):
+                    self.breaks_at_close = self.breaks_at_acquire = False
                     context.cancel()
                     return
                 commands = message.commands

@@ -131,6 +131,7 @@ export class Calls {
     call.sent = at;
     this.#inFlight.set(call.command.requestId, call);
     updateWait(call, at);
+    if (call.repeated && call.command.acquire) call.command.acquire.newOwner = false;
     return call.command;
   }
 

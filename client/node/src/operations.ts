@@ -47,6 +47,7 @@ export function acquire(session: LockSession, command: Command, {signal, offline
     const {owner, wait} = terms;
     const repeatedId = attempts.takeCommandId(session, owner);
     terms.commandId = repeatedId ?? session.newCommandId();
+    if (command.acquire) command.acquire.newOwner = !owner && !repeatedId;
     const owned = owner ? keysOf(command).flatMap(({key}) => session.holds.find(owner, key) ?? []) : [];
     for (const hold of owned) dropIfExpired(session, hold);
     const cancel = (): void => session.abandon(call, signal?.reason);

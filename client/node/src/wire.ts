@@ -39,7 +39,7 @@ export interface HoldName {
 
 export interface Command {
   requestId?: number;
-  acquire?: Terms & KeyAndMode & {waitedBefore?: Duration};
+  acquire?: Terms & KeyAndMode & {waitedBefore?: Duration; newOwner?: boolean};
   acquireAll?: Terms & {keys: KeyAndMode[]};
   release?: HoldName & {commandId: string; nested: boolean; undo: boolean};
   feed?: {holdId: string};

@@ -36,6 +36,8 @@ TEST(CommandBook, WhatHadNoAnswerIsSentAgainUnderTheSameCommandId) {
   ASSERT_EQ(again.size(), 1);
   EXPECT_EQ(again[0].request_id(), acquire);
   EXPECT_EQ(again[0].acquire().command_id(), first[0].acquire().command_id());
+  EXPECT_TRUE(first[0].acquire().new_owner());
+  EXPECT_FALSE(again[0].acquire().new_owner());
   EXPECT_EQ(book.Find(acquire)->sent, At(105)) << "a grant counts from here";
   EXPECT_TRUE(book.Find(acquire)->again);
 }

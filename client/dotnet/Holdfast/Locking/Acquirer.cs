@@ -89,13 +89,13 @@ internal sealed class Acquirer(SessionPool pool)
     private async Task<Outcome> SendAsync(LockRequest request, Claim? parent, TimeSpan deadline, CancellationToken cancellation)
     {
         // A retry keeps its owner, so that a grant whose response was lost is no rival.
-        var newOwner = SessionlessLocks.NewSecret();
+        var (newOwner, sent) = (SessionlessLocks.NewSecret(), false);
         for (var (failures, reopened) = (0, false); ;)
         {
             cancellation.ThrowIfCancellationRequested();
             var wait = Clock.Remaining(deadline);
             var outageLimit = Clock.Remaining(request.Start + Clock.Max(request.Wait, pool.Dialer.Settings.ConnectTimeout));
-            var call = new AcquireCall(request, Clock.Min(wait, LockRequest.MaxWait), outageLimit) { NewOwner = newOwner };
+            var call = new AcquireCall(request, Clock.Min(wait, LockRequest.MaxWait), outageLimit) { NewOwner = newOwner, NewOwnerSent = sent };
             if (pool.Start(call, parent) is not { } session)
             {
                 await pool.WaitAsync(pool.Releases.SettleAsync(request.Keys), cancellation).ConfigureAwait(false);
@@ -107,7 +107,8 @@ internal sealed class Acquirer(SessionPool pool)
             if (error is null && call.Claim is { } claim) return new(new LockHandle(pool, session, claim), null);
             cancellation.ThrowIfCancellationRequested();
             if (error is null && (wait <= LockRequest.MaxWait || call.Busy is DeadlockException)) return new(null, call.Busy);
-            if (error == Session.GrantExpired) newOwner = SessionlessLocks.NewSecret();
+            sent = call.NewOwnerSent;
+            if (error == Session.GrantExpired) (newOwner, sent) = (SessionlessLocks.NewSecret(), false);
             if (error == AcquireCall.OwnerHoldsKey) parent = null;
             else if (error == Session.WrongTtl && !reopened) reopened = true;
             else if (error is not null) await PauseOrThrowAsync(request, error, failures++, cancellation).ConfigureAwait(false);

@@ -45,14 +45,20 @@ internal sealed class AcquireCall(LockRequest request, TimeSpan wait, TimeSpan o
     public readonly TimeSpan OutageLimit = outageLimit; // how long it waits for a resume
     public string Owner = request.Owner;
     public string NewOwner = ""; // used if Owner is empty
+    public bool NewOwnerSent; // by this call or an earlier attempt
     public Claim? Parent;
     public Claim? Claim;
     public LockBusyException? Busy;
 
     // An abandoned acquire is sent only to fetch a grant whose reply was lost, and to undo it.
-    public override SessionCommand Command(TimeSpan now) => Request.Command(
-        CommandId, Owner.Length > 0 ? Owner : NewOwner, Finished ? TimeSpan.Zero : Clock.Max(_created + Wait - now, TimeSpan.Zero),
-        Repeated ? Clock.Min(now - _created, LockRequest.MaxWait) : null);
+    public override SessionCommand Command(TimeSpan now)
+    {
+        var command = Request.Command(
+            CommandId, Owner.Length > 0 ? Owner : NewOwner, Finished ? TimeSpan.Zero : Clock.Max(_created + Wait - now, TimeSpan.Zero),
+            Repeated ? Clock.Min(now - _created, LockRequest.MaxWait) : null);
+        if (Owner.Length == 0 && command.Acquire is { } single) (single.NewOwner, NewOwnerSent) = (!NewOwnerSent, true);
+        return command;
+    }
 }
 
 internal enum HoldAction { Release, Acknowledge, Feed }

@@ -121,6 +121,8 @@ class AcquireCall(Command):
         wait = 0 if self.finished else max(self.wait - waited, 0)
         self.request.message.owner = self.owner
         self.request.encode(command, self.command_id, wait, waited if self.repeated else 0)
+        if not self.owner and not self.repeated and command.HasField("acquire"):
+            command.acquire.new_owner = not self.earlier or self.earlier.command_id != self.command_id
 
 
 class HoldCall(Command):

@@ -20,6 +20,7 @@ final class Call {
   final CompletableFuture<HeldLock> result = new CompletableFuture<>();
   long outageLimit = BootClock.FOREVER; // how long an acquire waits for a daemon to resume the session
   String newOwner = ""; // of an acquire whose request names none; if empty, the daemon generates it
+  volatile boolean newOwnerSent; // by this call or an earlier attempt
   boolean undo; // of a release
   boolean background; // a release that only closing the client waits for
   String commandId = "";
@@ -57,11 +58,8 @@ final class Call {
   }
 
   SessionCommand.Builder command(long now) {
-    // A cancel does not undo a grant whose reply was lost, so an abandoned acquire asks for it again.
-    boolean triesOnce = probing || result.isDone();
     return switch (kind) {
-      case ACQUIRE -> (newOwner.isEmpty() ? request : request.withOwner(newOwner))
-          .command(commandId, triesOnce ? 0 : Math.max(wait - (now - begun), 0), repeated ? now - begun : 0);
+      case ACQUIRE -> acquire(now);
       case RELEASE -> SessionCommand.newBuilder().setRelease(ReleaseRequest.newBuilder()
           .setNamespace(hold.grant.getNamespace())
           .setKey(hold.grant.getKey())
@@ -73,5 +71,17 @@ final class Call {
       case LOST_ACK -> SessionCommand.newBuilder().setLostAck(LostAck.newBuilder().setHoldId(hold.grant.getHoldId()));
       case FEED -> SessionCommand.newBuilder().setFeed(Feed.newBuilder().setHoldId(hold.grant.getHoldId()));
     };
+  }
+
+  private SessionCommand.Builder acquire(long now) {
+    // A cancel does not undo a grant whose reply was lost, so an abandoned acquire asks for it again.
+    boolean triesOnce = probing || result.isDone();
+    SessionCommand.Builder command = (newOwner.isEmpty() ? request : request.withOwner(newOwner))
+        .command(commandId, triesOnce ? 0 : Math.max(wait - (now - begun), 0), repeated ? now - begun : 0);
+    if (!newOwner.isEmpty() && command.hasAcquire()) {
+      command.getAcquireBuilder().setNewOwner(!newOwnerSent);
+      newOwnerSent = true;
+    }
+    return command;
   }
 }

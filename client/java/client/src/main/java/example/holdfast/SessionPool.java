@@ -128,6 +128,7 @@ final class SessionPool {
     private List<String> borrowedKeys; // guarded by this
     // It outlives an outage, so that a grant whose response was lost is reentered and not taken for a rival's.
     private volatile String newOwner = UUID.randomUUID().toString();
+    private volatile boolean newOwnerSent;
     private Runnable withdraw = () -> { };
     private int failures;
 
@@ -177,6 +178,7 @@ final class SessionPool {
       }
       Call call = new Call(request, Math.min(Math.max(wait - elapsed(), 0), LockRequest.MAX_WAIT));
       call.newOwner = request.terms().getOwner().isEmpty() ? newOwner : "";
+      call.newOwnerSent = newOwnerSent;
       call.outageLimit = Math.max(wait - elapsed(), retryTimeLeft.getAsLong());
       call.result.whenComplete((lock, failure) -> {
         // The daemon does not name the key of a lost hold, so it could be one of the thread's own.
@@ -252,6 +254,7 @@ final class SessionPool {
       boolean retryable = (failure instanceof UnavailableException && retriesOutages)
           || newOwnerLost
           || (failure instanceof LockBusyException busy && !busy.isDeadlock() && call.wait == LockRequest.MAX_WAIT);
+      newOwnerSent = call.newOwnerSent && !newOwnerLost;
       if (newOwnerLost) {
         newOwner = UUID.randomUUID().toString(); // the daemon refuses an owner while it remembers its lost hold
       }
