@@ -4,7 +4,8 @@
 // ordering. The near ones write to it without a break. Nothing fails, so at all times:
 //  * The key has no more holders than its mode allows.
 //  * No request fails, and no hold is lost, although some last for longer than their lease.
-//  * No release or wait takes longer than its bound, however far away its daemon is.
+//  * Each release ends, and each daemon gets its next grant, within a bound, however far away it
+//  is.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -31,7 +32,8 @@ class DistancesScenario {
 
     // In a large fleet, no single daemon writes often.
     const bool is_large = world.Chance(0.2);
-    const Nanos wait = world.Chance(0.4) ? world.Millis(40, 200) : kRunTime;
+    const Nanos wait =
+        world.OneOf<Nanos>({0, world.Millis(40, 200), world.Millis(40, 200), kRunTime, kRunTime});
     for (int64_t left = is_large ? 16 : world.Between(1, 3); left > 0; --left) {
       StartDaemon(world.Millis(1, 3), is_large ? 1 : world.OneOf<int64_t>({1, 3, 8}),
                   {.wait = wait, .rest = (is_large ? 200 : 1) * kMillisecond});
@@ -132,6 +134,11 @@ class DistancesScenario {
     world.Note(caller.daemon->name, caller.channel, " is granted after ms ",
                (world.now() - caller.since) / kMillisecond);
     ++grants;
+    // Daemons take turns, so a waiter also waits for the turns of those in front at its own.
+    for (Caller& other : callers_) {
+      if (other.daemon == caller.daemon && other.phase == Caller::Phase::kWaiting)
+        other.since = world.now();
+    }
     Begin(caller, Caller::Phase::kHolding);
     const int64_t holders = std::ranges::count(callers_, Caller::Phase::kHolding, &Caller::phase);
     if (terms_.mode != Mode::kShared && holders > std::max<int64_t>(terms_.limit, 1)) {

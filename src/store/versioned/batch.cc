@@ -6,6 +6,7 @@
 #include <utility>
 #include <variant>
 
+#include "src/base/limits.h"
 #include "src/store/table/record_rules.h"
 #include "src/store/versioned/batch_tokens.h"
 
@@ -91,6 +92,56 @@ bool MayReviveStaleHold(const table::LockTable& table, const StoreRequest& reque
          table::CountOf(table.Find(acquire->hold.name), acquire->hold.owner) > 0;
 }
 
+// A distant waiter gets a permit only if it stays free for a round trip, so try-acquires must leave
+// it too. They pass over no daemon, so they yield only to one that is known to be alive.
+bool MustLeavePermit(table::LockTable& table, const StoreRequest& request,
+                     const BatchContext& context) {
+  const auto* const op = std::get_if<AcquireOp>(&request.op);
+  if (!context.reads_heartbeats || op == nullptr || !RulesOf(op->mode).limited || op->own_limit ||
+      !op->is<operation::Acquire>() || !op->attempt()->place.daemon.empty() ||
+      context.now < context.grace_until || !table::IsHeld(table.Find(op->hold.name))) {
+    return false;
+  }
+  const table::QueueEntry* const first = table.lines().FirstEntry(op->hold.name, context.now);
+  return first != nullptr && first->place.daemon != context.daemon &&
+         context.now - first->since >= limits::kBargingPatience;
+}
+
+StoreReply ApplyOne(table::LockTable& table, const QueuedRequest& queued,
+                    const BatchContext& context) {
+  if (MayReviveStaleHold(table, queued.request, context)) {
+    return {queued.request.id, InGrace{context.grace_until - context.now}};
+  }
+  if (!MustLeavePermit(table, queued.request, context)) {
+    return table.Apply(queued.request, context.now, queued.followed);
+  }
+  StoreRequest probe = queued.request;  // it may still be a re-entry or a retry
+  AcquireOp& op = std::get<AcquireOp>(probe.op);
+  op.operation = operation::Probe{*op.attempt()};
+  return table.Apply(probe, context.now);
+}
+
+// Gives the distant daemons that the batch has handed the key to their longer time to claim it.
+void ExtendClaims(const KeyState& before, BootTime now, BatchResult& result) {
+  for (const auto& [daemon, time] : before.claim_times) {
+    std::optional<table::KeyRecord>& record = result.state.record;
+    if (record.has_value() && record->reserved == daemon &&
+        record->kept_until == now + limits::kClaimTime) {
+      record->kept_until = now + time;
+    }
+    for (StoreReply& reply : result.replies) {
+      auto* const released = std::get_if<Released>(&reply.result);
+      if (released != nullptr && released->handed_to == daemon) released->kept_for = time;
+      auto* const busy = std::get_if<Busy>(&reply.result);
+      if (busy != nullptr && busy->handed_to == daemon && busy->free_in == limits::kClaimTime)
+        busy->free_in = time;
+    }
+    for (const table::QueueEntry& waiter : result.state.line) {
+      if (waiter.place.daemon == daemon) result.state.claim_times[daemon] = time;
+    }
+  }
+}
+
 }  // namespace
 
 BatchResult ApplyBatch(const KeyName& name, const KeyState& before,
@@ -110,10 +161,7 @@ BatchResult ApplyBatch(const KeyName& name, const KeyState& before,
       table.news().Tell(publish->news);
       continue;
     }
-    StoreReply reply =
-        MayReviveStaleHold(table, queued.request, context)
-            ? StoreReply{queued.request.id, InGrace{context.grace_until - context.now}}
-            : table.Apply(queued.request, context.now, queued.followed);
+    StoreReply reply = ApplyOne(table, queued, context);
     if (!context.moments.empty()) BoundPromise(table, queued.request, context, reply);
     if (queued.request.id != 0) result.replies.push_back(std::move(reply));
   }
@@ -121,6 +169,7 @@ BatchResult ApplyBatch(const KeyName& name, const KeyState& before,
   result.state.line = table.lines().LineOf(name);
   result.state.passed_over = PassedOver(table.lines(), result.state.line);
   result.state.paused_until = before.paused_until;
+  ExtendClaims(before, context.now, result);
   result.freed = table.TakeFreed();
   result.news = table.news().Take();
   result.new_tokens = tokens.any_used();

@@ -42,6 +42,8 @@ struct BatchContext {
   absl::Duration pinned_for = {};  // see LockTable::SetPinned
   // Whether the daemon of an entry in the wait queue is alive.
   std::function<bool(const table::QueueEntry& waiter)> is_alive;
+  bool reads_heartbeats = false;  // otherwise `is_alive` only assumes so
+  absl::string_view daemon = {};  // this one
 };
 
 BatchResult ApplyBatch(const KeyName& name, const KeyState& before,

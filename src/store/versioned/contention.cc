@@ -38,13 +38,20 @@ bool CanWaitUntil(const Contention::Write& write, BootTime until, BootTime now) 
   if (!write.daemon.empty() && write.before.record.has_value() &&
       write.before.record->reserved == write.daemon)
     return false;
+  const absl::Duration least_lease = 4 * (until - now);
+  const auto outlasts = [&](const HoldRef& ref) {
+    const table::HoldRecord* const hold = write.before.FindHold(ref.hold_id);
+    return hold == nullptr || hold->deadline - now > least_lease;
+  };
   return std::ranges::all_of(write.requests, [&](const QueuedRequest& queued) {
-    if (const auto* renew = std::get_if<RenewOp>(&queued.request.op)) {
-      const table::HoldRecord* const hold = write.before.FindHold(renew->hold.hold_id);
-      return hold == nullptr || until - now < (hold->deadline - now) / 4;
-    }
-    const auto* const acquire = std::get_if<AcquireOp>(&queued.request.op);
-    return acquire == nullptr || !acquire->passes_grace();
+    const auto& op = queued.request.op;
+    if (const auto* renew = std::get_if<RenewOp>(&op)) return outlasts(renew->hold);
+    if (const auto* release = std::get_if<ReleaseOp>(&op)) return outlasts(release->hold);
+    // A grant's lease counts from its request.
+    const auto* const acquire = std::get_if<AcquireOp>(&op);
+    return acquire == nullptr || (!acquire->passes_grace() &&
+                                  (acquire->lease > least_lease ||
+                                   write.result.state.FindHold(acquire->hold.hold_id) == nullptr));
   });
 }
 

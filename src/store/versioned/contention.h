@@ -8,8 +8,8 @@
 //    waits while another daemon is about to claim the key.
 //  * A batch that keeps conflicting is starving, and asks for a pause (pause_requests.h).
 //  * During a pause, only starving batches are written, and those that cannot wait: a claim, a
-//    reclaim, and a renewal with little time left. A pause that was too short is asked for again,
-//    and longer.
+//    reclaim, and a request whose lease is short beside the pause. A pause that was too short is
+//    asked for again, and longer.
 //
 // The rules only delay writes, so no lock depends on them. Daemons before 0.5.0 ignore a pause.
 #pragma once

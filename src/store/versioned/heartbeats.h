@@ -32,6 +32,8 @@ class Heartbeats {
 
   // An unknown daemon counts as alive at first, and all do while heartbeats are not being read.
   bool IsAlive(const std::string& daemon, BootTime now);
+  // Heartbeats that have not been read lately prove nothing.
+  bool IsReading(BootTime now) const { return now - last_read_ < 3 * kHeartbeatInterval; }
 
  private:
   struct Heartbeat {
@@ -39,8 +41,6 @@ class Heartbeats {
     BootTime changed;
     BootTime used;  // when it was last read or passed to IsAlive()
   };
-  // Heartbeats that have not been read lately prove nothing.
-  bool IsReading(BootTime now) const { return now - last_read_ < 3 * kHeartbeatInterval; }
   void ForgetUnused(BootTime now);
 
   std::string own_;

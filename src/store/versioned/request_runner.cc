@@ -34,6 +34,8 @@ constexpr int kWritesPerLease = 15;
 constexpr absl::Duration kFirstPinnedRetry = absl::Milliseconds(10);
 constexpr absl::Duration kLongestPinnedRetry = absl::Milliseconds(250);
 
+// A claim takes a notification, a read and a write, and may need a pause first.
+constexpr int kWritesPerClaim = 8;
 // A key counts as busy once its entry has had this many versions.
 constexpr uint64_t kVersionsOfBusyKey = 16;
 // How long a free permit is left to the daemons whose turn it is.
@@ -228,7 +230,9 @@ void RequestRunner::Apply(KeyEntry& entry, BootTime now) {
                              .wrong_type = entry.wrong_type,
                              .grace_until = grace_until_,
                              .pinned_for = entry.pinned ? entry.pinned_retry : absl::ZeroDuration(),
-                             .is_alive = is_alive};
+                             .is_alive = is_alive,
+                             .reads_heartbeats = heartbeats_.IsReading(now),
+                             .daemon = heartbeats_.own()};
   entry.based_on = entry.version;
   entry.result = ApplyBatch(entry.name, entry.state, entry.running, context);
   if (DefersQueueing(entry, now)) {
@@ -236,10 +240,24 @@ void RequestRunner::Apply(KeyEntry& entry, BootTime now) {
       return std::ranges::count(entry.state.line, waiter.place, &table::QueueEntry::place) == 0;
     });
   }
+  AskForClaimTime(entry);
   // Another daemon may have served the same request.
   if (now + entry.pause_to_write * 3 / 4 < entry.state.paused_until) entry.pause_to_write = {};
   entry.result_pauses = entry.pause_to_write > absl::ZeroDuration();
   if (entry.result_pauses) entry.result.state.paused_until = now + entry.pause_to_write;
+}
+
+void RequestRunner::AskForClaimTime(KeyEntry& entry) const {
+  const absl::Duration needed = std::min(kWritesPerClaim * write_time_, kLongestClaimTime);
+  // One slow write to a quiet key says little about the distance.
+  const bool is_busy =
+      entry.contention.conflicts() > 1 || entry.versions_seen >= kVersionsOfBusyKey;
+  if (needed < 2 * limits::kClaimTime || !is_busy) return;
+  for (const table::QueueEntry& waiter : entry.result.state.line) {
+    if (waiter.place.daemon != heartbeats_.own()) continue;
+    entry.result.state.claim_times.try_emplace(waiter.place.daemon, needed);
+    return;
+  }
 }
 
 void RequestRunner::Try(KeyEntry& entry, bool fresh) {

@@ -76,6 +76,8 @@ class RequestRunner {
   // `fresh`: the state was read after the running requests arrived.
   void Try(KeyEntry& entry, bool fresh);
   void Apply(KeyEntry& entry, BootTime now);
+  // A daemon that is too far away to claim the key in the usual time says so in the record.
+  void AskForClaimTime(KeyEntry& entry) const;
   void WriteOrDelay(KeyEntry& entry, bool fresh);
   void Write(KeyEntry& entry);
   void OnPauseRequest(const KeyName& name, absl::Duration length);

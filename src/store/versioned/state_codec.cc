@@ -161,6 +161,11 @@ void WriteWaitQueue(const KeyState& state, BootTime now, Writer& times, stored::
     }
   }
   for (const SharedText& daemon : state.passed_over) to.add_passed_over(index_of(daemon));
+  for (const auto& [daemon, time] : state.claim_times) {
+    const int index = static_cast<int>(index_of(daemon));
+    to.mutable_claim_ms()->Resize(std::max(to.claim_ms_size(), index + 1), 0);
+    to.set_claim_ms(index, static_cast<uint32_t>(absl::ToInt64Milliseconds(time)));
+  }
 }
 
 bool ReadWaitQueue(const stored::Record& from, BootTime seen, Reader& times, KeyState& state) {
@@ -175,6 +180,10 @@ bool ReadWaitQueue(const stored::Record& from, BootTime seen, Reader& times, Key
   BootTime latest = seen;
   for (size_t i = state.line.size(); i-- > 0;) {
     latest = state.line[i].since = std::min(state.line[i].since, latest);
+  }
+  for (int i = 0; i < std::min(from.claim_ms_size(), from.daemons_size()); ++i) {
+    const absl::Duration time = std::min(absl::Milliseconds(from.claim_ms(i)), kLongestClaimTime);
+    if (time > limits::kClaimTime) state.claim_times[from.daemons(i)] = time;
   }
   for (const uint32_t index : from.passed_over()) {
     if (index >= count) return false;

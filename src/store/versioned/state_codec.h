@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -25,6 +26,8 @@ struct KeyState {
   table::KeyLines::Line line;              // the wait queue
   std::vector<SharedText> passed_over;     // waiting daemons that did not claim the key
   BootTime paused_until = {};              // contention.h; it does not keep a free key's record
+  // Of the waiting daemons that are too far away for limits::kClaimTime.
+  std::map<SharedText, absl::Duration> claim_times = {};
 
   // Null if there is none.
   const table::HoldRecord* FindHold(const SharedText& hold_id) const;
@@ -38,6 +41,7 @@ inline constexpr size_t kMaxStateBytes = 1'000'000;
 inline constexpr size_t kMaxStoredWaiters = 1'000;
 // Well below the time after which clients are told that the store is silent.
 inline constexpr absl::Duration kLongestPause = absl::Seconds(2);
+inline constexpr absl::Duration kLongestClaimTime = absl::Seconds(4);
 
 // The time of an encoding or decoding, on both of this machine's clocks.
 struct CodecTime {

@@ -84,7 +84,9 @@ class VersionedStore final : public Store, public ServiceListener {
   void ArmTimer();
   void OnTimer();
   void NoteAttempt(const AcquireOp& op);
-  bool needs_heartbeats() const { return subscriptions_ > 0 || !queued_for_.empty(); }
+  bool needs_heartbeats() const {
+    return subscriptions_ > 0 || !queued_for_.empty() || tried_beside_waiters_;
+  }
   void ExchangeHeartbeats(BootTime now);
 
   const std::unique_ptr<RecordService> service_;
@@ -111,7 +113,8 @@ class VersionedStore final : public Store, public ServiceListener {
   // The keys in whose wait queues this daemon may have a waiter. It has no subscription to one that
   // it holds itself.
   absl::flat_hash_set<KeyName> queued_for_;
-  bool reading_heartbeats_ = false;  // more would pile up at a slow service
+  bool tried_beside_waiters_ = false;  // for a permit, since the heartbeats were last read
+  bool reading_heartbeats_ = false;    // more would pile up at a slow service
   BootTime next_heartbeat_;
 };
 
@@ -376,6 +379,9 @@ void VersionedStore::OnTimer() {
 
 void VersionedStore::NoteAttempt(const AcquireOp& op) {
   const operation::Attempt* const attempt = op.attempt();
+  if (const KeyEntry* entry = op.mode == Mode::kPermit ? entries_.Find(op.hold.name) : nullptr) {
+    tried_beside_waiters_ |= !entry->state.line.empty();
+  }
   if (attempt == nullptr || attempt->place.daemon.empty()) return;
   queued_for_.insert(op.hold.name);
   if (!heartbeats_.own().empty()) return;
@@ -394,6 +400,7 @@ void VersionedStore::ExchangeHeartbeats(BootTime now) {
     return entry == nullptr || (entry->idle() && std::ranges::none_of(entry->state.line, is_own));
   });
   if (!needs_heartbeats() || std::exchange(reading_heartbeats_, true)) return;
+  tried_beside_waiters_ = false;
   if (!heartbeats_.own().empty()) service_->Beat(heartbeats_.own());
   service_->ReadBeats([this](const std::vector<std::pair<std::string, int64_t>>& heartbeats) {
     reading_heartbeats_ = false;

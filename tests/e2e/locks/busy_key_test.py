@@ -4,7 +4,7 @@
 import itertools
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import closing, contextmanager
 
 import pytest
 
@@ -90,11 +90,10 @@ def test_a_mutex_passes_on_in_order_however_many_wait_behind(far, ordering):
     assert round_trips <= handoffs + FEW
 
 
-@pytest.mark.parametrize("terms", [{"mode": "MODE_SHARED"}, {"mode": "MODE_PERMIT", "limit": 2}, {}], ids=["readers", "permits", "mutex"])
-def test_callers_at_a_near_daemon_do_not_starve_a_far_one(far, stack, terms):
-    if "limit" in terms and far.url.startswith("redlock"):
-        pytest.skip("Redlock has no semaphores")
-    near = stack.enter_context(RawSession(stack.enter_context(Daemon(far.url, "--no-grace")).address, ttl=TIMEOUT))
+@contextmanager
+def busy_daemon(stack, url, terms):
+    """Six callers beside the store take the key again and again."""
+    near = stack.enter_context(RawSession(stack.enter_context(Daemon(url, "--no-grace")).address, ttl=TIMEOUT))
     running, done = threading.Event(), threading.Event()
 
     def call():
@@ -106,12 +105,20 @@ def test_callers_at_a_near_daemon_do_not_starve_a_far_one(far, stack, terms):
     stack.callback(done.set)
     callers = [pool.submit(call) for _ in range(6)]
     assert running.wait(TIMEOUT)
-    grants, acquiring = far.count(lambda: far.begin_acquires("{hot}", count=1, wait=TIMEOUT, **terms))
-    assert outcome(grants[0]) == "ACQUIRED"
-    _, releasing = far.count(lambda: far.begin_releases(grants))
+    yield
     done.set()
     for caller in callers:
         caller.result(TIMEOUT)
+
+
+@pytest.mark.parametrize("terms", [{"mode": "MODE_SHARED"}, {"mode": "MODE_PERMIT", "limit": 2}, {}], ids=["readers", "permits", "mutex"])
+def test_callers_at_a_near_daemon_do_not_starve_a_far_one(far, stack, terms):
+    if "limit" in terms and far.url.startswith("redlock"):
+        pytest.skip("Redlock has no semaphores")
+    with busy_daemon(stack, far.url, terms):
+        grants, acquiring = far.count(lambda: far.begin_acquires("{hot}", count=1, wait=TIMEOUT, **terms))
+        assert outcome(grants[0]) == "ACQUIRED"
+        _, releasing = far.count(lambda: far.begin_releases(grants))
     # A waiter for a permit may try in vain for a second.
     assert acquiring <= 4 * FEW and releasing <= 2 * FEW, (acquiring, releasing)
 
@@ -139,3 +146,12 @@ def test_postgres_notifies_only_the_daemon_whose_turn_it_is(stack):
     assert outcome(behind.result(TIMEOUT)) == "ACQUIRED"
     listener.cursor().execute("SELECT")
     assert 1 <= len(listener.notifies) < FEW / 4
+
+
+def test_a_postgres_daemon_too_far_for_the_usual_claim_gets_its_turn(new_store, stack, folder):
+    url = new_store("postgres")
+    link = stack.enter_context(closing(StoreLink(folder)))
+    far = stack.enter_context(UnaryClient(stack.enter_context(Daemon(url, env=link.env)).address))
+    with busy_daemon(stack, url, {}):
+        link.delay = 0.3
+        far.release(far.acquire("{hot}", wait=TIMEOUT))
