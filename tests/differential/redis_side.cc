@@ -154,13 +154,16 @@ std::vector<std::vector<Result>> RedisSide::Receive(const std::vector<Step>& lis
 }
 
 void RedisSide::SendLoss(const Step& step, const redis::KeyLayout& layout) {
-  Command({"HSET", layout.state_key(), "grace", absl::StrCat(step.grace_ms), "calm", ""});
+  std::vector<std::string> state = {
+      "HSET", layout.state_key(), "grace", absl::StrCat(step.grace_ms), "calm", ""};
   std::vector<std::string> lost = {"DEL", "no-key"};
   for (const KeyName& name : KeysOfLists()) {
     if (!step.forgets) break;
     lost.push_back(layout.LockKey(name));
+    state.insert(state.end(), {absl::StrCat(redis::state_field::kLedger, lost.back()), "0"});
     lost.push_back(absl::StrReplaceAll(layout.LineKey(name), {{"#line:", "#ends:"}}));
   }
+  Command(state);
   Command(lost);
 }
 
@@ -177,7 +180,8 @@ void RedisSide::SendStep(const Step& step, const redis::KeyLayout& layout) {
   for (const KeyName& name : step.looks) {
     const std::string after;
     Begin(Script::kInspect, redis::LookArgs(1, true));
-    redis::EncodeLook({&name, 1}, limits::kMaxHoldersInReport, &after, layout, &writer_);
+    redis::EncodeLook({&name, 1}, limits::kMaxHoldersInReport, &after, step.unix_ms, layout,
+                      &writer_);
     redisAppendFormattedCommand(context_, writer_.wire().data(), writer_.wire().size());
   }
 }
@@ -185,12 +189,14 @@ void RedisSide::SendStep(const Step& step, const redis::KeyLayout& layout) {
 void RedisSide::SendRequests(const Step& step, const redis::KeyLayout& layout) {
   if (IsForce(step)) {
     Begin(Script::kForce, redis::kForceArgs);
-    redis::EncodeForce(std::get<ForceOp>(step.requests[0].op), "", kMarker, layout, &writer_);
+    redis::EncodeForce(std::get<ForceOp>(step.requests[0].op), "", kMarker, step.unix_ms, layout,
+                       &writer_);
   } else if (IsRenewal(step)) {
     SendRenewals(step, layout);
   } else {
     Begin(redis::ScriptFor(step.requests), redis::ApplyArgs(step.requests.size()));
-    redis::EncodeApply(step.requests, kMarker, step.daemon, layout, &packer_, &writer_);
+    redis::EncodeApply(step.requests, kMarker, step.daemon, step.unix_ms, layout, &packer_,
+                       &writer_);
   }
   redisAppendFormattedCommand(context_, writer_.wire().data(), writer_.wire().size());
 }
@@ -206,7 +212,8 @@ void RedisSide::SendRenewals(const Step& step, const redis::KeyLayout& layout) {
     renewals.push_back({&op, usable ? used_[&op] = known->second : redis::KnownRecord()});
   }
   Begin(Script::kRenew, redis::RenewArgs(renewals.size()));
-  redis::EncodeRenew(renewals, step.unix_ms, kMarker, layout, &renewal_packers_, &writer_);
+  redis::EncodeRenew(renewals, step.unix_ms, kMarker, step.unix_ms, layout, &renewal_packers_,
+                     &writer_);
 }
 
 void RedisSide::LearnRecords(const Step& step) {

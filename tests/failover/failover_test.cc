@@ -6,7 +6,6 @@
 #include <iostream>
 
 #include "absl/strings/numbers.h"
-#include "src/store/beat_timer.h"
 #include "tests/failover/scenario.h"
 
 namespace holdfast::failover {
@@ -23,14 +22,6 @@ uint64_t Setting(const char* name, uint64_t fallback) {
 
 class Failover : public ::testing::Test {
  protected:
-  // Heartbeats count from the first one of the process, which must not depend on the first seed.
-  static void SetUpTestSuite() {
-    Coverage unused;
-    World world(0, /*with_transcript=*/false, &unused);
-    Process process(&world, "", nullptr, nullptr);
-    BeatTimer(process.loop(), [] {}).StartAligned(absl::Seconds(1));
-  }
-
   std::string TranscriptOf(Topology topology, uint64_t seed) {
     World world(seed, /*with_transcript=*/true, &coverage_);
     RunScenario(world, topology);

@@ -20,29 +20,17 @@ bool IsWithin(double score, const std::string& least, const std::string& most) {
 }  // namespace
 
 bool Keyspace::Writes(const std::string& command) {
-  static const std::set<std::string> kCommands = {"DEL",  "UNLINK", "SET",     "HSET",     "HDEL",
-                                                  "ZADD", "ZREM",   "PEXPIRE", "PEXPIREAT"};
+  static const std::set<std::string> kCommands = {"DEL",       "UNLINK", "SET",    "HSET",
+                                                  "HDEL",      "ZADD",   "ZREM",   "PEXPIRE",
+                                                  "PEXPIREAT", "HSETNX", "PERSIST"};
   return kCommands.contains(command);
 }
 
 bool Keyspace::Knows(const std::string& command) {
-  static const std::set<std::string> kReads = {"EXISTS",
-                                               "TYPE",
-                                               "PTTL",
-                                               "GET",
-                                               "HGET",
-                                               "HMGET",
-                                               "HGETALL",
-                                               "HKEYS",
-                                               "HLEN",
-                                               "HEXISTS",
-                                               "ZCARD",
-                                               "ZSCORE",
-                                               "ZRANK",
-                                               "ZCOUNT",
-                                               "ZRANGE",
-                                               "ZRANGEBYSCORE",
-                                               "ZREVRANGEBYSCORE"};
+  static const std::set<std::string> kReads = {
+      "EXISTS",  "TYPE",  "PTTL",   "GET",    "HGET",          "HMGET",
+      "HGETALL", "HKEYS", "HSCAN",  "HLEN",   "HEXISTS",       "ZCARD",
+      "ZSCORE",  "ZRANK", "ZCOUNT", "ZRANGE", "ZRANGEBYSCORE", "ZREVRANGEBYSCORE"};
   return kReads.contains(command) || Writes(command);
 }
 
@@ -58,6 +46,12 @@ std::vector<std::string> Keyspace::KeysOf(int slot) const {
     if (redis::SlotOf(key) == slot) keys.push_back(key);
   }
   return keys;
+}
+
+void Keyspace::RemoveIf(const std::function<bool(const std::string& key, bool expires)>& which) {
+  std::erase_if(entries_, [&](const auto& entry) {
+    return which(entry.first, entry.second->expires_ms.has_value());
+  });
 }
 
 void Keyspace::MoveTo(const std::string& key, Keyspace* target) {
@@ -104,6 +98,12 @@ Value Keyspace::Read(const Args& args, const Entry& entry, int64_t now_ms) {
   if (command == "HEXISTS") return Integer(entry.fields.count(args[2]));
   if (command[0] == 'Z') return ReadSorted(args, entry);
   std::vector<Value> items;
+  if (command == "HSCAN") {  // all in one portion; the pattern is a character and a star
+    for (const auto& [name, value] : entry.fields) {
+      if (name[0] == args[4][0]) items.insert(items.end(), {Text(name), Text(value)});
+    }
+    return Array({Text("0"), Array(std::move(items))});
+  }
   if (command == "HMGET") {
     for (size_t i = 2; i < args.size(); ++i) items.push_back(field(args[i]));
     return Array(std::move(items));
@@ -169,10 +169,15 @@ Value Keyspace::Write(const Args& args, Entry& entry, int64_t now_ms) {
     if (at <= now_ms) entry.fields.clear();
     return Integer(1);
   }
+  if (command == "PERSIST")
+    return Integer(std::exchange(entry.expires_ms, std::nullopt).has_value() ? 1 : 0);
   const int64_t before = std::ssize(entry.fields);
   if (command == "HSET") {
     entry.type = "hash";
     for (size_t i = 2; i + 1 < args.size(); i += 2) entry.fields[args[i]] = args[i + 1];
+  } else if (command == "HSETNX") {
+    entry.type = "hash";
+    entry.fields.emplace(args[2], args[3]);
   } else if (command == "ZADD") {
     entry.type = "zset";
     const bool only_new = args[2] == "NX";

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -24,6 +25,7 @@ class Keyspace {
   Value Run(const Args& args, int64_t now_ms);
   bool Has(const std::string& key, int64_t now_ms) const { return Find(key, now_ms) != nullptr; }
   std::vector<std::string> KeysOf(int slot) const;
+  void RemoveIf(const std::function<bool(const std::string& key, bool expires)>& which);
   // Replaces the key in `target`.
   void MoveTo(const std::string& key, Keyspace* target);
 

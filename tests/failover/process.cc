@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "absl/strings/escaping.h"
+#include "src/store/beat_timer.h"
 #include "tests/failover/scripts.h"
 
 // NOLINTBEGIN(bugprone-reserved-identifier, readability-identifier-naming): the linker's names
@@ -81,22 +82,27 @@ class Socket final : public Peer, public std::enable_shared_from_this<Socket> {
   }
 
   // The store polls a socket right after it has created it.
-  static inline Socket* newest = nullptr;
+  static inline thread_local Socket* newest = nullptr;
   uv_poll_cb on_poll = nullptr;
 
  private:
   static Socket& Of(redisContext* context) { return *static_cast<Socket*>(context->privdata); }
 
-  void ToServer(std::function<void()> event) {
-    to_server_at_ = std::max({to_server_at_, world_->Now() + Latency(), process_->commands_from_});
-    world_->At(to_server_at_, [self = shared_from_this(), event = std::move(event)] { event(); });
+  void ToServer(const std::function<void()>& event) {
+    process_->ToServer([this, self = shared_from_this(), event] {
+      to_server_at_ =
+          std::max({to_server_at_, world_->Now() + Latency(), process_->commands_from_});
+      world_->At(to_server_at_, [self, event] { event(); });
+    });
   }
 
-  void ToDaemon(std::function<void()> event) {
+  void ToDaemon(const std::function<void()>& event) {
     if (context_ == nullptr) return;
-    to_daemon_at_ = std::max({to_daemon_at_, world_->Now() + Latency(), process_->replies_from_});
-    process_->At(to_daemon_at_, [self = self_, event = std::move(event)] {
-      if (self->context_ != nullptr) event();
+    process_->FromServer([this, self = self_, event] {
+      to_daemon_at_ = std::max({to_daemon_at_, world_->Now() + Latency(), process_->replies_from_});
+      process_->At(to_daemon_at_, [self, event] {
+        if (self->context_ != nullptr) event();
+      });
     });
   }
 
@@ -185,10 +191,10 @@ struct Libuv {
     Of(handle->loop).close_callbacks_.emplace_back([=] { closed(handle); });
   }
 
-  static inline std::unordered_map<const void*, uint64_t>
+  static inline thread_local std::unordered_map<const void*, uint64_t>
       timers;  // active: the number of the start
-  static inline uint64_t starts = 0;
-  static inline std::unordered_map<const void*, Socket*> polls;
+  static inline thread_local uint64_t starts = 0;
+  static inline thread_local std::unordered_map<const void*, Socket*> polls;
 };
 
 Process::Process(World* world, std::string name, Dial dial, std::function<void()> end_iteration)
@@ -197,6 +203,9 @@ Process::Process(World* world, std::string name, Dial dial, std::function<void()
       dial_(std::move(dial)),
       end_iteration_(std::move(end_iteration)) {
   loop_.data = this;
+  // Heartbeats count from the first one of the program, which must not depend on the first seed.
+  // Each scenario starts its first process at the same time.
+  BeatTimer(&loop_, [] {}).StartAligned(absl::Seconds(1));
 }
 
 Process::~Process() {
@@ -209,7 +218,7 @@ void Process::At(BootTime time, std::function<void()> event) {
     if (!*running) return;
     // Behind the events that were put off before it, so that a connection's bytes stay in order.
     if (world_.Now() < paused_until_) return At(paused_until_, std::move(event));
-    event();
+    Run(event);
     if (*running) end_iteration_();
   });
 }

@@ -40,7 +40,7 @@ class Process {
   // `end_iteration` runs after each event.
   Process(World* world, std::string name, Dial dial, std::function<void()> end_iteration);
   // Whatever used the loop is destroyed first.
-  ~Process();
+  virtual ~Process();
 
   uv_loop_t* loop() { return &loop_; }
   World& world() { return world_; }
@@ -61,6 +61,11 @@ class Process {
  private:
   friend class Socket;
   friend struct Libuv;
+
+  // tests/sim overrides these, to add the faults of its own processes and links.
+  virtual void Run(const std::function<void()>& event) { event(); }
+  virtual void ToServer(const std::function<void()>& event) { event(); }
+  virtual void FromServer(const std::function<void()>& event) { event(); }
 
   World& world_;
   const std::string name_;

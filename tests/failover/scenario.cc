@@ -50,6 +50,8 @@ class Scenario {
   void Failback();
   void Restart();
   void Flush();
+  void Evict();
+  void StepClock();
   void Stall();
   void LagReplica();
   void RestartReplica();
@@ -75,12 +77,14 @@ class Scenario {
   std::vector<std::unique_ptr<Daemon>> daemons_;
   std::set<size_t> removed_shards_;
   std::set<int> migrating_;
+  std::set<int> ever_migrated_;
   size_t last_shard_ = 0;
 };
 
 void Scenario::Run() {
   for (size_t i = 2 + world_.Below(2); i > 0; --i) StartDaemon();
   world_.Run(world_.Millis(2000, 6000));
+  if (world_.Chance(15)) StepClock();
   if (in_cluster_ && world_.Chance(60)) world_.Run(kClusterSettling);
   for (size_t i = 2 + world_.Below(4); i > 0; --i) {
     for (size_t shard = 0; shard < servers_.shards(); ++shard) {
@@ -107,6 +111,7 @@ void Scenario::InjectFault() {
       {"failback", 6, &Scenario::Failback},
       {"restart", 3, &Scenario::Restart},
       {"flush", 1, &Scenario::Flush},
+      {"eviction", 6, &Scenario::Evict},
       {"stall", 2, &Scenario::Stall},
       {"lag", 5, &Scenario::LagReplica},
       {"replica restart", 2, &Scenario::RestartReplica},
@@ -231,6 +236,26 @@ void Scenario::Flush() {
   servers_.OnWrite(primary);
 }
 
+// A renewal during a migration cannot reach the ledger, so those slots are spared.
+void Scenario::Evict() {
+  servers_.Evict(AnyShard(), ever_migrated_);
+  if (world_.Chance(40)) Crash();
+}
+
+// Only daemons that have seen the clock before can allow for a step. So the scenario's other faults
+// come after the longest lease, except a failover outside a cluster.
+void Scenario::StepClock() {
+  world_.Count("clock step");
+  if (!in_cluster_ && world_.Chance(30)) AnyDaemon().Exit(/*cleanly=*/world_.Chance(50));
+  if (!in_cluster_ && world_.Chance(40)) Crash();
+  world_.Run(world_.Millis(0, 1000));
+  const absl::Duration step = world_.Millis(100, world_.Chance(70) ? 8000 : 3'600'000);
+  world_.Note("* the clock steps by ", absl::FormatDuration(step));
+  world_.StepWallClock(step);
+  if (!in_cluster_ && world_.Chance(40)) Crash();
+  world_.Run(kMaxLease);
+}
+
 void Scenario::Stall() {
   Server& primary = servers_.PrimaryOf(AnyShard());
   primary.stalled_until = std::max(primary.stalled_until, world_.Now() + world_.Millis(100, 7000));
@@ -258,6 +283,7 @@ void Scenario::MigrateSlot() {
   const size_t target = AnyShard();
   for (size_t i = 1 + world_.Below(4); i > 0; --i) {
     const int slot = AnySlot();
+    ever_migrated_.insert(slot);
     if (migrating_.insert(slot).second) StepMigration(slot, target);
   }
 }

@@ -6,6 +6,7 @@
 #include <cstdlib>
 #include <iostream>
 #include <lua.hpp>
+#include <memory>
 #include <unordered_map>
 
 #include "absl/strings/escaping.h"
@@ -32,7 +33,7 @@ constexpr char kPrelude[] = R"(
   function cmsgpack.unpack(packed) return select(2, unpack_limit(packed, #packed, 0)) end
 )";
 
-const std::function<Value(const Args&)>* current_run = nullptr;
+thread_local const std::function<Value(const Args&)>* current_run = nullptr;
 
 void Push(lua_State* lua, const Value& value) {
   switch (value.kind) {
@@ -145,15 +146,15 @@ void CheckCompiled(lua_State* lua, int error) {
 }
 
 lua_State* Interpreter() {
-  static lua_State* const kLua = [] {
+  thread_local const auto kLua = [] {
     lua_State* const lua = luaL_newstate();
     luaL_openlibs(lua);
     lua_register(lua, "run_command", RunCommand);
     lua_register(lua, "unpack_limit", UnpackLimit);
     CheckCompiled(lua, luaL_dostring(lua, kPrelude));
-    return lua;
+    return std::shared_ptr<lua_State>(lua, lua_close);
   }();
-  return kLua;
+  return kLua.get();
 }
 
 void SetList(lua_State* lua, const char* name, const Args& call, size_t first, size_t end) {
@@ -168,7 +169,7 @@ void SetList(lua_State* lua, const char* name, const Args& call, size_t first, s
 }  // namespace
 
 std::string LoadScript(const std::string& text) {
-  static std::unordered_map<std::string, std::string> loaded;
+  thread_local std::unordered_map<std::string, std::string> loaded;
   std::string& sha = loaded[text];
   if (!sha.empty()) return sha;
   std::string digest(SHA_DIGEST_LENGTH, '\0');

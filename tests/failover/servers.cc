@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "src/store/redis/protocol/hash_slot.h"
 #include "tests/failover/scripts.h"
 
@@ -144,6 +145,19 @@ void Servers::Lag(Server& replica, absl::Duration span) {
   world_.At(replica.lags_until, [&] { Copy(replica); });
 }
 
+void Servers::Evict(size_t shard, const std::set<int>& spared) {
+  Server& primary = PrimaryOf(shard);
+  const bool any_key = topology_ != Topology::kCluster && world_.Chance(40);
+  primary.data.RemoveIf([&](const std::string& key, bool expires) {
+    const bool evicted =
+        (expires || any_key) && !spared.contains(redis::SlotOf(key)) && world_.Chance(50);
+    if (evicted) world_.Note("* ", primary.host, " evicts ", key);
+    primary.evicted_keys += evicted ? 1 : 0;
+    return evicted;
+  });
+  OnWrite(primary);
+}
+
 void Servers::OnWrite(Server& server) {
   ++server.offset;
   for (Server* replica : ReplicasOf(server)) {
@@ -200,10 +214,12 @@ Value Servers::Run(Server& server, int64_t client_id, const Args& args) {
   if (command == "SCRIPT") return Text(*server.scripts.insert(LoadScript(args[2])).first);
   if (command == "CLUSTER") return Cluster(server, args[1]);
   if (command == "PING")
-    return client.subscribed ? Array({Text("pong"), Text("")}) : Status("PONG");
-  if (command == "SUBSCRIBE") {
-    client.subscribed = true;
-    return Array({Text("subscribe"), Text(args[1]), Integer(1)});
+    return !client.channels.empty() ? Array({Text("pong"), Text("")}) : Status("PONG");
+  if (command.ends_with("SUBSCRIBE")) {
+    client.channels.insert(args[1]);
+    if (command.ends_with("UNSUBSCRIBE")) client.channels.erase(args[1]);
+    return Array(
+        {Text(absl::AsciiStrToLower(command)), Text(args[1]), Integer(client.channels.size())});
   }
   if (command == "WAIT") {  // as if the replicas that do not lag were instantaneous
     const std::vector<Server*> replicas = ReplicasOf(server);
@@ -257,8 +273,17 @@ Value Servers::RunInScript(Server& server, const Args& args) {
     return Array({Text(absl::StrCat(micros / 1'000'000)), Text(absl::StrCat(micros % 1'000'000))});
   }
   if (command == "INFO") return Text(Info(server, args[1]));
-  // Nobody waits or watches.
-  if (command == "PUBLISH" || command == "SPUBLISH") return Integer(0);
+  if (command == "PUBLISH" || command == "SPUBLISH") {
+    const Value kind = Text(command == "PUBLISH" ? "message" : "smessage");
+    int receivers = 0;
+    for (const auto& [id, client] : server.clients) {
+      if (!client.channels.contains(args[1])) continue;
+      client.peer->Send(Wire(Array({kind, Text(args[1]), Text(args[2])})));
+      ++receivers;
+    }
+    return Integer(receivers);
+  }
+  // Nobody watches.
   if (command == "PUBSUB") return Array({Text(args[2]), Integer(0)});
   world_.Fail("the simulated server lacks the command " + command);
   return Error("ERR unknown command");
@@ -295,7 +320,7 @@ Value Servers::Redirect(Server& server, bool asking, const Args& keys) {
 }
 
 std::string Servers::Info(Server& server, const std::string& section) {
-  if (section == "stats") return "evicted_keys:0\r\n";
+  if (section == "stats") return absl::StrCat("evicted_keys:", server.evicted_keys, "\r\n");
   if (section == "server") {
     return absl::StrCat(
         "redis_version:7.0.15\r\nredis_mode:",

@@ -26,7 +26,7 @@ struct Server {
   struct Client {
     std::shared_ptr<Peer> peer;
     bool asking = false;
-    bool subscribed = false;
+    std::set<std::string> channels = {};
     std::optional<std::vector<Value>> transaction = std::nullopt;
   };
 
@@ -44,6 +44,7 @@ struct Server {
   std::map<int64_t, Client> clients;  // by id
   int64_t last_client_id = 0;
   std::set<std::string> scripts;
+  int evicted_keys = 0;
   std::map<std::string, int> calls;  // INFO commandstats
   std::map<int, Server*> migrating;  // by slot: the target
   std::map<int, Server*> importing;  // by slot: the source
@@ -81,6 +82,9 @@ class Servers {
   // The others of its shard follow it after a while.
   void Promote(Server& server);
   void Lag(Server& replica, absl::Duration span);
+  // The primary loses about half of the keys that have an expiry, except in the `spared` slots.
+  // Outside a cluster it may lose any key, as with an allkeys policy.
+  void Evict(size_t shard, const std::set<int>& spared);
   void OnWrite(Server& server);
 
  private:

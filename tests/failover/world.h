@@ -20,7 +20,8 @@ namespace holdfast::failover {
 // How often each notable thing has happened, over all scenarios of a search.
 using Coverage = std::map<std::string, uint64_t>;
 
-class World final : public Clock {
+// tests/sim overrides the virtual functions, to run the servers in its own time.
+class World : public Clock {
  public:
   static constexpr BootTime kStart = BootTime::FromNanos(100'000'000'000'000);
 
@@ -29,14 +30,15 @@ class World final : public Clock {
 
   BootTime Now() const override { return now_; }
   // The wall clock of all servers.
-  int64_t UnixMicros() const { return 1'800'000'000'000'000 + now_.nanos() / 1000; }
+  int64_t UnixMicros() const { return 1'800'000'000'000'000 + (Now() + wall_step_).nanos() / 1000; }
+  void StepWallClock(absl::Duration by) { wall_step_ += by; }
 
   // Events that are due together run in the order in which they were added.
-  void At(BootTime time, std::function<void()> event) {
+  virtual void At(BootTime time, std::function<void()> event) {
     events_.emplace(std::max(time, now_), std::move(event));
   }
   void After(absl::Duration delay, std::function<void()> event) {
-    At(now_ + delay, std::move(event));
+    At(Now() + delay, std::move(event));
   }
   // Stops early at the first violation.
   void Run(absl::Duration span) {
@@ -75,7 +77,7 @@ class World final : public Clock {
   const std::string& transcript() const { return transcript_; }
   void Count(const std::string& what) { ++coverage_[what]; }
 
-  void Fail(const std::string& violation) {
+  virtual void Fail(const std::string& violation) {
     Note("VIOLATION: ", violation);
     if (violation_.empty()) violation_ = violation;
   }
@@ -87,6 +89,7 @@ class World final : public Clock {
   const bool with_transcript_;
   Coverage& coverage_;
   BootTime now_ = kStart;
+  absl::Duration wall_step_;
   std::multimap<BootTime, std::function<void()>> events_;
   std::string transcript_;
   std::string violation_;

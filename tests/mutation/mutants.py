@@ -78,7 +78,7 @@ MUTANTS = [
     ("crossing-grant-outlasts-lease", OUTAGES, "ending.cc", "return since != nullptr &&", "return false &&"),
     ("nested-release-frees", ENGINE, "releases.cc", "command.nested && hold->count ==", "false && hold->count =="),
     ("takeover-overtakes-release", ELSEWHERE, "resumes.cc", "if (HasPendingRelease(", "if (false && HasPendingRelease("),
-    ("failed-set-keeps-key", ELSEWHERE, "acquire_sets.cc", "if (grant->op_id.empty() &&", "if (false &&"),
+    ("failed-set-keeps-key", ELSEWHERE, "acquire_sets.cc", "!IsMember(*hold)", "false"),
     ("late-reentry-granted", ENGINE, "sessions.cc", "early.channel == session.channel()", "true"),
     ("short-lease-limits-long", FLEET, "validity.cc", "lease_class_ == 0 && ", ""),
     ("pong-overpromises", FLEET, "lease_ends.cc", "first->end - received", "first->end - received + absl::Seconds(1)"),
@@ -91,7 +91,7 @@ MUTANTS = [
     ("refusal-answers-later-try", SIM, "pipelining.cc", "waiter.began < refusal.sent", "BootTime() < refusal.sent"),
     ("refusal-answers-reentry", SIM, "pipelining.cc", "return waiter.holds_nothing && ", "return "),
     ("overtaking-grant-stays", SIM, "grants.cc", "is_new && HasOvertaken(", "false && is_new && HasOvertaken("),
-    ("pause-is-ignored", DISTANCES, "contention.cc", "if (now < paused_until && ", "if (false && "),
+    ("pause-is-ignored", DISTANCES, "contention.cc", "!is_starving() && CanWait", "false && CanWait"),
     ("contention-is-an-outage", DISTANCES, "wait_queue.cc", " && !IsContended(*waiter.key, ctx_.now)", ""),
     ("permit-waiter-starves", DISTANCES, "lock_table_acquire.cc", "now - first->since < limits::kBargingPatience", "true"),
     ("failed-sets-keep-a-key", ELSEWHERE, "acquire_sets.cc", "!IsMember(*hold)", "hold->count == 1"),
@@ -151,7 +151,7 @@ MUTANTS = [
     ("lua-retry-counts-twice", REDIS, "reenter.lua", "hold and ops.contains(hold, request.op)", "false"),
     ("lua-release-counts-twice", REDIS, "release.lua", "elseif remembered or kind", "elseif kind"),
     ("lua-last-release-repeated", REDIS, "fast.lua", " or op ~= '' and ops:find(op, 1, true)", ""),
-    ("lua-one-permit-too-many", REDIS, "modes.lua", "taken < lock.limit", "taken <= lock.limit"),
+    ("lua-one-permit-too-many", REDIS, "modes.lua", "return taken < limit", "return taken <= limit"),
     ("lua-revocation-forgotten", REDIS, "force.lua", "if epoch_of(hold) > 1 and", "if false and"),
     ("lua-anyone-claims", DIFFERENTIAL, "contended.lua", "if daemon == call.daemon then", "if true then"),
     ("lua-claim-reuses-token", DIFFERENTIAL, "contended.lua", "call.token, call.new_token = token, true", ""),
@@ -161,8 +161,8 @@ MUTANTS = [
     ("lua-claim-unwatched", HANDOFF, "contended.lua", "if call.audience and", "if false and"),
     ("lua-fast-claim-displaces", HANDOFF, "contended.lua", "daemon and waits and", "daemon and"),
     ("lua-claim-displaces-foreign", LAYOUT, "lock.lua", "if owner then lock.reserved = nil end", ""),
-    ("lua-grant-in-grace", GRACE, "acquire.lua", "if call.grace > call.now and", "if false and"),
-    ("lua-fast-grant-in-grace", GRACE, "general.lua", "CLUSTER or call.grace > call.now", "CLUSTER"),
+    ("lua-grant-in-grace", GRACE, "acquire.lua", "if call.grace > call.cautious and", "if false and"),
+    ("lua-fast-grant-in-grace", GRACE, "general.lua", "CLUSTER or call.grace > call.cautious", "CLUSTER"),
 ]
 
 # Rules of the failover protocol, each removed as a whole: (name, search, [(file, original text, replacement)]). The search must find
@@ -173,8 +173,11 @@ SENTINEL = ("failover", "*.Sentinel")
 CLUSTER = ("failover", "*.Cluster")
 ANY_ORIGIN = ("grace_rule.lua", "if facts.origin == 'elsewhere' then", "if false then")
 REMOVED_RULES = [
+    ("ledger", ADDRESS, [("ledger.lua", "return ends and ends > call.cautious and ends or nil", "return nil")]),
+    ("ledger-renewal", ADDRESS, [("renew_batch.lua", "deadline, cells + 2", "deadline, cells")]),
+    ("cautious-time", ADDRESS, [("state.lua", "cautious < now and cautious or now", "now")]),
     ("failback", SENTINEL, [
-        ("registry.lua", "if early and grace <= now then", "if false then"),
+        ("registry.lua", "if early and grace <= cautious then", "if false then"),
         ("grace_rule.lua", "facts.early and facts.grace > now", "facts.early"),
         ("grace_rule.lua", "  elseif facts.doubt then", "  elseif false then"),
         ANY_ORIGIN]),
@@ -188,7 +191,7 @@ REMOVED_RULES = [
         ("cluster_recovery.cc", "LostInMove(move, lost_at))", "LostInMove(move, lost_at); lost && history_.SeenFor(slot))")]),
     # A daemon that stops cleanly is waited for if it has yet to reclaim its locks.
     ("sign-off", ADDRESS, [
-        ("registry.lua", "local owes = grace > now and not reclaimed", "local owes = false")]),
+        ("registry.lua", "local owes = grace > cautious and not reclaimed", "local owes = false")]),
     ("redlock-server-lists", ("redlock", "--seeds=1-3", "--steps=other-list:0:1"), [
         ("membership.cc", "if (QuorumsCanBeDisjoint(", "if (false && QuorumsCanBeDisjoint(")]),
     ("other-cluster", ("etcd", "--seeds=1,3,4"), [

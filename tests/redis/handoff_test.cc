@@ -40,6 +40,7 @@ class HandoffTest : public RedisTest {
   HoldRef Take() {
     HoldRef hold = Hold("k", "holder");
     server_->Run({"DEL", kLock});
+    server_->Run({"HDEL", "t:#state", std::string("=") + kLock});
     As<Granted>(client_->Ask(Acquire(hold, absl::Seconds(20))));
     return hold;
   }

@@ -51,7 +51,7 @@ TEST_F(RenewalTest, TheRecordIsComparedAndNotTakenApart) {
   }
   const std::string commands = server_->Get({"INFO", "commandstats"});
   EXPECT_THAT(commands, Not(HasSubstr("cmdstat_hmget")));
-  EXPECT_THAT(commands, Not(HasSubstr("cmdstat_hset")));
+  EXPECT_THAT(commands, HasSubstr("cmdstat_hset:calls=3,")) << "only of the ledger";
   EXPECT_GT(Left(), 19'000);
   As<Released>(client_->Ask(Release(hold_)));
   EXPECT_FALSE(As<HoldGone>(Renew()).held_by_other);
@@ -66,7 +66,8 @@ TEST_F(RenewalTest, TheFirstOneGoesByWhatTheGrantHasWritten) {
   loop_.RunFor(absl::Milliseconds(5));  // so that the renewal moves the deadline
   server_->Run({"CONFIG", "RESETSTAT"});
   EXPECT_GT(As<Renewed>(client_->Ask(first)).lease_remaining, absl::Seconds(19));
-  EXPECT_THAT(server_->Get({"INFO", "commandstats"}), Not(HasSubstr("cmdstat_hset")));
+  EXPECT_THAT(server_->Get({"INFO", "commandstats"}), HasSubstr("cmdstat_hset:calls=1,"))
+      << "only of the ledger";
 }
 
 TEST_F(RenewalTest, AHoldEndsWithItsLeaseWhoeverJoins) {

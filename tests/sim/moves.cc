@@ -5,7 +5,10 @@
 //  * healthy: no faults, and very different leases in one session;
 //  * maintenance: one short fault at a time, which must cost no lock;
 //  * chaos: overlapping faults of any length, which may cost locks but never safety.
+// RunRedisMoves has the last profile on the real Redis store, which also evicts keys and steps its
+// clock.
 #include "tests/sim/policy.h"
+#include "tests/sim/redis_backend.h"
 #include "tests/sim/scenario.h"
 
 namespace holdfast::sim {
@@ -13,12 +16,13 @@ namespace {
 
 class Moves {
  public:
-  Moves(Scenario& scenario, SessionStyle::Kind kind)
+  Moves(Scenario& scenario, SessionStyle::Kind kind, bool on_redis)
       : s_(scenario),
         world_(scenario.world),
         kind_(kind),
-        is_healthy_(scenario.seed % 11 == 0),
-        is_chaos_(scenario.seed % 11 > 4) {}
+        on_redis_(on_redis),
+        is_healthy_(!on_redis && scenario.seed % 11 == 0),
+        is_chaos_(on_redis || scenario.seed % 11 > 4) {}
   void Run();
 
  private:
@@ -31,12 +35,16 @@ class Moves {
   void InjectShortFault(SessionClient& client, size_t address);
   void InjectLongFault(SessionClient& client, size_t address);
   void BreakDuringFailover(SessionClient& client);
+  void StepRedisClock();
+  void InjectRedisFault();
 
   Scenario& s_;
   World& world_;
   const Kind kind_;
+  const bool on_redis_;
   const bool is_healthy_;
   const bool is_chaos_;
+  RedisBackend* redis_ = nullptr;
 };
 
 SessionStyle Moves::DrawStyle(Kind kind) {
@@ -62,7 +70,7 @@ void Moves::SetUp() {
   } else {
     workload.leases = {absl::Seconds(3), absl::Seconds(4)};
   }
-  const bool is_redlock = s_.seed % 4 == 0;
+  const bool is_redlock = !on_redis_ && s_.seed % 4 == 0;
   if (s_.seed % 5 == 0) {  // a key's requests travel together
     workload.keys = 1;
     workload.burst = 4;
@@ -78,7 +86,15 @@ void Moves::SetUp() {
   options.default_fifo = world_.Chance(0.3);
   if (s_.seed % 3 == 0) options.policy = std::make_shared<SimPolicy>();
   s_.options.tiny_window = workload.burst == 1;
-  if (is_redlock) {
+  if (on_redis_) {
+    using failover::Topology;
+    const auto topology =
+        world_.OneOf<Topology>({Topology::kAddress, Topology::kSentinel, Topology::kCluster});
+    auto backend =
+        std::make_unique<RedisBackend>(&world_, &s_.checker, topology, options.max_lease);
+    redis_ = backend.get();
+    s_.UseBackend(std::move(backend));
+  } else if (is_redlock) {
     s_.UseBackend(MakeRedlockBackend(&world_, options.max_lease));
   } else if (s_.seed % 4 == 1) {
     s_.UseBackend(MakeVersionedBackend(&world_));
@@ -166,11 +182,32 @@ void Moves::BreakDuringFailover(SessionClient& client) {
   world_.After(world_.Millis(0, 30), [this] { s_.LoseData(); });
 }
 
+// A daemon that starts after the step cannot know of it, so the other faults come later.
+void Moves::StepRedisClock() {
+  s_.RunFor(world_.Millis(1000, 3000));
+  s_.checker.Count("clock steps");
+  s_.checker.OnDataLost();
+  redis_->StepClock(world_.Millis(100, world_.Chance(0.7) ? 5000 : 3'600'000));
+  s_.RunFor(ToNanos(s_.options.engine.max_lease));
+}
+
+void Moves::InjectRedisFault() {
+  if (world_.Chance(0.7)) return redis_->LagReplicas(world_.Millis(0, 2000));
+  s_.checker.Count("evictions");
+  s_.checker.OnDataLost();
+  redis_->Evict();
+}
+
 void Moves::Run() {
   SetUp();
-  while (world_.now() < kWorkTime && s_.ok()) {
+  // Otherwise the first fault mostly starts a full grace period, before anything is held.
+  if (on_redis_) world_.Chance(0.3) ? StepRedisClock() : s_.RunFor(2 * kSecond);
+  const Nanos end = world_.now() + kWorkTime;
+  while (world_.now() < end && s_.ok()) {
     s_.RunFor(is_chaos_ ? world_.Millis(0, 500) : world_.Millis(700, 1000));
     if (is_healthy_) continue;
+    if (on_redis_ && world_.Chance(0.3)) InjectRedisFault();
+    if (on_redis_ && world_.Chance(0.5)) continue;
     SessionClient& client = *world_.OneOf(s_.session_clients);
     const size_t address = s_.fleet.AnyAddress();
     if (is_chaos_ && world_.Chance(0.3)) s_.RestrictPolicy(world_.Millis(0, 2000));
@@ -183,6 +220,15 @@ void Moves::Run() {
 
 }  // namespace
 
-void RunMoves(Scenario& scenario, SessionStyle::Kind kind) { Moves(scenario, kind).Run(); }
+void RunMoves(Scenario& scenario, SessionStyle::Kind kind) {
+  Moves(scenario, kind, /*on_redis=*/false).Run();
+}
+
+void RunRedisMoves(Scenario& scenario) {
+  using Kind = SessionStyle::Kind;
+  const auto kind =
+      scenario.world.OneOf<Kind>({Kind::kDefault, Kind::kDetachable, Kind::kWithGrace});
+  Moves(scenario, kind, /*on_redis=*/true).Run();
+}
 
 }  // namespace holdfast::sim

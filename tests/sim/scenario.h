@@ -77,6 +77,7 @@ class Scenario {
 // The searches. Each file says what its scenarios do.
 void RunContention(Scenario& scenario);
 void RunMoves(Scenario& scenario, SessionStyle::Kind kind);
+void RunRedisMoves(Scenario& scenario);
 void RunOutages(Scenario& scenario);
 void RunBalancing(Scenario& scenario);
 

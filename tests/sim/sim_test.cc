@@ -26,7 +26,8 @@ constexpr Search kSearches[] = {RunContention,
                                 RunMovesOf<SessionStyle::Kind::kDetachable>,
                                 RunMovesOf<SessionStyle::Kind::kDefault>,
                                 RunOutages,
-                                RunBalancing};
+                                RunBalancing,
+                                RunRedisMoves};
 
 // Runs the seeds on all processors, and returns the first violations by seed.
 std::map<uint64_t, std::string> RunSeeds(Search search, uint64_t first, uint64_t seeds,
@@ -113,6 +114,12 @@ TEST(Search, MovesOfDefaultSessions) {
   ExploreMoves(kSearches[3], {"holds detached", "holds of broken direct streams",
                               "direct clients killed", "holds of clients killed while detached",
                               "breaks during a failover", "re-entries that are not repeated"});
+}
+
+TEST(Search, RedisMoves) {
+  Explore(RunRedisMoves, 1,
+          {"grants", "holds kept by a resume", "daemon kills", "losses of data", "evictions",
+           "clock steps"});
 }
 
 TEST(Search, Outages) {

@@ -164,7 +164,8 @@ std::string LossWords(v1::LossReason reason) {
       return "an operator force-released it";
     case v1::LOSS_REASON_STORE_LOST_IT:
       return "the store no longer has it: the store was flushed or restarted, or the key was "
-             "evicted, deleted or force-released at another daemon";
+             "evicted, deleted or force-released at another daemon, or the store's clock has "
+             "jumped";
     case v1::LOSS_REASON_TAKEN_OVER:
       return "its session was resumed on another stream";
     case v1::LOSS_REASON_FEED_MISSED:

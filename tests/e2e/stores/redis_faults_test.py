@@ -104,7 +104,7 @@ def test_keys_deleted_from_outside_are_told_lost(redis_server, client, workers, 
     session, hold = bystander
     redis_server.client.delete("holdfast:default:bystander")
     assert session.wait_lost(hold, 2) == "STORE_LOST_IT"
-    assert client.acquire("bystander").fencing_token > hold.token
+    assert client.acquire("bystander", wait=TIMEOUT).fencing_token > hold.token
     goes_on(workers, boot_now(), 3)
     workers.stop()
     workers.check()

@@ -73,7 +73,8 @@ void NodeMonitor::OnTick() {
   if (asked && ++ticks_ % kTicksPerRecord == 0 && slot != kNoSlot) {
     // By its SHA, which costs the server less. Later commands may overtake it.
     connection_.CallScript(node_.scripts().meet_text(), RecordArguments(slot),
-                           [this](const redisReply* reply) {
+                           [this, sent = clock_.Now()](const redisReply* reply) {
+                             ObserveClock(reply, sent);
                              if (reply != nullptr) OnRecord(*reply, nullptr);
                            });
   }
@@ -162,9 +163,16 @@ void NodeMonitor::CallMeet(const std::vector<std::string>& arguments,
                            std::function<void(const redisReply&)> on_reply) {
   std::vector<absl::string_view> words = {"EVAL", node_.scripts().meet_text()};
   words.insert(words.end(), arguments.begin(), arguments.end());
-  connection_.Call(words, [on_reply = std::move(on_reply)](const redisReply* reply) {
-    if (reply != nullptr) on_reply(*reply);
-  });
+  connection_.Call(
+      words, [this, sent = clock_.Now(), on_reply = std::move(on_reply)](const redisReply* reply) {
+        ObserveClock(reply, sent);
+        if (reply != nullptr) on_reply(*reply);
+      });
+}
+
+void NodeMonitor::ObserveClock(const redisReply* reply, BootTime sent) {
+  if (reply == nullptr || !HasCells(*reply, met_row::kShape)) return;
+  node_.server_clock().Observe(reply->element[met_row::kNow]->integer, sent);
 }
 
 void NodeMonitor::OnRecord(const redisReply& reply, const Then& then) {

@@ -66,6 +66,8 @@ class NodeMonitor {
   void CallMeet(const std::vector<std::string>& arguments,
                 std::function<void(const redisReply&)> on_reply);
   // With a null `then`, errors are ignored.
+  // So that an idle daemon knows the clock from before a step too.
+  void ObserveClock(const redisReply* reply, BootTime sent);
   void OnRecord(const redisReply& reply, const Then& then);
   bool HasResponded(absl::string_view command, const redisReply* reply);
   void BeginPoll();

@@ -27,7 +27,7 @@ ShardRegistry::ShardRegistry(const RedisStoreOptions& options, const RedisUrl& u
       scripts_(options.max_lease),
       connection_(OptionsOf(options, url), loop, clock_, this),
       handshake_(&connection_, &scripts_, ScriptSet::Scope::kRegistry, log_),
-      server_clock_(clock_, log_),
+      server_clock_(clock_, options.max_lease, log_),
       pipeline_(&connection_, &scripts_, layout_, clock_, this),
       driver_({recovery, connection_, handshake_, layout_, scripts_, server_clock_, clock_, log_},
               loop, [this](Recovery::Effect& effect) { Apply(effect); }),
@@ -130,6 +130,7 @@ void ShardRegistry::Apply(Recovery::Effect& effect) {
 Pipeline::Verdict ShardRegistry::OnResponse(std::unique_ptr<Command> command,
                                             const redisReply& reply) {
   if (!IsError(&reply)) return driver_.OnEntryWritten(reply, command->sent);
+  recovery.OnEntryRefused(TextOf(&reply));
   OnError(reply);
   return {};
 }

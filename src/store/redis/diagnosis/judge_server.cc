@@ -46,7 +46,7 @@ void JudgeEviction(const Fields& info, const Check& check) {
   const std::string message = StrCat("maxmemory-policy is ", policy);
   if (policy == "noeviction") return check.Ok(message);
   const char* const why =
-      "Redis can evict a held lock, which then gets a second holder. Locks have an expiry, so the "
+      "Redis can evict a held lock, which its holder then loses. Locks have an expiry, so the "
       "volatile-* policies evict them too.";
   const char* const fix = "Set maxmemory-policy noeviction, or use a Redis that is not a cache.";
   if (info.Number("maxmemory") == 0) {

@@ -161,6 +161,7 @@ Recovery::Effects Recovery::OnEntryWritten(const Standing::Entry& entry, absl::D
 
 void Recovery::UpdateEntry(const Standing::Entry& entry, bool early, BootTime sent, BootTime now) {
   written_at_ = sent;
+  entry_error_.clear();
   const absl::Duration before = std::exchange(greatest_max_lease_, entry.max_lease);
   if (std::optional<std::string> warning = MaxLeaseWarning(max_lease_, entry.max_lease, before)) {
     effects_.emplace_back(Warn{*std::move(warning)});
@@ -240,6 +241,7 @@ std::optional<Result> Recovery::Refusal(const StoreRequest& request, BootTime no
   if (const auto* const acquire = std::get_if<AcquireOp>(&request.op)) {
     const bool too_long = !acquire->replays() && standing_.IsTooLong(acquire->lease, now);
     if (acquire->passes_grace() && !too_long) return std::nullopt;
+    if (!entry_error_.empty()) return redis::Refusal(entry_error_, /*maybe_applied=*/false);
     return InGrace{standing_.Remaining(now)};
   }
   // Not shortened instead: the engine times the next renewal by the lease that it asked for.
@@ -247,6 +249,7 @@ std::optional<Result> Recovery::Refusal(const StoreRequest& request, BootTime no
     return StoreFailure{StoreFailureKind::kRefused, false, kRaisedMaxLease};
   }
   if (standing_.IsKnown(now)) return std::nullopt;
+  if (!entry_error_.empty()) return redis::Refusal(entry_error_, /*maybe_applied=*/false);
   return StoreFailure{StoreFailureKind::kRefused, false,
                       "this daemon was paused, so the replicas may lack its registration"};
 }

@@ -135,6 +135,8 @@ class Recovery {
   // `early`: the grace period may end early.
   [[nodiscard]] Effects OnEntryWritten(const Standing::Entry& entry, absl::Duration grace,
                                        bool early, BootTime sent, BootTime now);
+  // The server has refused the entry with this error.
+  void OnEntryRefused(absl::string_view error) { entry_error_ = std::string(error); }
   [[nodiscard]] Effects OnReplicas(const ServerInfo& server, BootTime now);
   // Marks this daemon's entry as stopped, so that no failover waits for it. No result may be
   // delivered to the engine after this.
@@ -197,6 +199,7 @@ class Recovery {
   // The registry entry.
   Standing standing_;
   BootTime written_at_;
+  std::string entry_error_;                     // of the last write, if it was refused
   BootTime next_write_ = BootTime::Infinite();  // besides the heartbeats
   bool heartbeat_runs_ = false;
   bool admitted_ = false;  // OnAdmitted() has run since grants were last refused

@@ -60,7 +60,7 @@ void RecoveryDriver::Open(const Observed& observed, std::function<void(const red
                 open_arg::kClock == 7 && open_arg::kLastMarker == 8 && open_arg::kMaxLease == 9 &&
                 open_arg::kHoldsFor == 10 && open_arg::kReset == 11 && open_arg::kEpoch == 12 &&
                 open_arg::kSameFor == 13 && open_arg::kReplicas == 14 && open_arg::kMayLag == 15 &&
-                open_arg::kEnd == 16);
+                open_arg::kCautious == 16 && open_arg::kEnd == 17);
   const BootTime now = parts_.clock.Now();
   const Recovery::Facts facts = parts_.recovery.FactsForOpen(now);
   const std::optional<int64_t> clock_ms = parts_.server_clock.Now();
@@ -87,7 +87,8 @@ void RecoveryDriver::Open(const Observed& observed, std::function<void(const red
                           observed.epoch.has_value() ? absl::StrCat(*observed.epoch) : "",
                           evidence.same_for,
                           evidence.replicas,
-                          evidence.may_lag},
+                          evidence.may_lag,
+                          absl::StrCat(parts_.server_clock.Cautious())},
                          [this, now, done = std::move(done)](const redisReply* reply) {
                            if (reply == nullptr) return;
                            OnOpened(*reply, now);
@@ -133,8 +134,8 @@ void RecoveryDriver::EncodeEntry(absl::string_view head, absl::string_view scrip
   out->Begin(2 + kRegistryArgs);
   out->Arg(head);
   out->Arg(script);
-  EncodeRegistry(parts_.recovery.marker(), parts_.recovery.Entry(parts_.clock.Now()), parts_.layout,
-                 out);
+  EncodeRegistry(parts_.recovery.marker(), parts_.recovery.Entry(parts_.clock.Now()),
+                 parts_.server_clock.Cautious(), parts_.layout, out);
 }
 
 Pipeline::Verdict RecoveryDriver::OnEntryWritten(const redisReply& reply, BootTime sent) {

@@ -8,7 +8,9 @@ namespace holdfast::redis {
 
 void ServerClock::Observe(int64_t server_ms, BootTime sent) {
   if (server_ms == 0) return;
-  const std::optional<absl::Duration> jump = watch_.Observe(server_ms, sent, clock_.Now());
+  const BootTime now = clock_.Now();
+  cautious_.Observe(server_ms, sent, now);
+  const std::optional<absl::Duration> jump = watch_.Observe(server_ms, sent, now);
   if (!jump.has_value()) return;
   const bool forward = *jump > absl::ZeroDuration();
   log_(LogLevel::kWarn,

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "src/base/clock.h"
+#include "src/store/redis/failover/cautious_clock.h"
 #include "src/store/redis/failover/clock_watch.h"
 #include "src/store/redis/net/log.h"
 
@@ -17,12 +18,15 @@ namespace holdfast::redis {
 
 class ServerClock {
  public:
-  ServerClock(const Clock& clock, LogFunction log) : clock_(clock), log_(std::move(log)) {}
+  ServerClock(const Clock& clock, absl::Duration max_lease, LogFunction log)
+      : clock_(clock), log_(std::move(log)), cautious_(max_lease) {}
 
   // A call that was sent at `sent` has just returned this time, in ms since 1970. 0 is ignored.
   void Observe(int64_t server_ms, BootTime sent);
   // The estimate for this moment; nullopt before the first observation.
   std::optional<int64_t> Now() const { return watch_.Expect(clock_.Now()); }
+  // The cautious time (cautious_clock.h). Before the first observation it limits nothing.
+  int64_t Cautious() const { return cautious_.At(clock_.Now()).value_or(INT64_MAX); }
   // Another server responds from now on.
   void Reset() { watch_.Reset(); }
 
@@ -30,6 +34,7 @@ class ServerClock {
   const Clock& clock_;
   const LogFunction log_;
   ClockWatch watch_;
+  CautiousClock cautious_;
 };
 
 }  // namespace holdfast::redis

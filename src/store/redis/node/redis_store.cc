@@ -84,8 +84,9 @@ void RedisStore::Encode(const Command& command, absl::string_view head, absl::st
 }
 
 Pipeline::Verdict RedisStore::OnReply(std::unique_ptr<Command> command, const redisReply& reply) {
-  if (command->script == Script::kRegistry && !IsError(&reply)) {
-    return driver_.OnEntryWritten(reply, command->sent);
+  if (command->script == Script::kRegistry) {
+    if (!IsError(&reply)) return driver_.OnEntryWritten(reply, command->sent);
+    recovery_.OnEntryRefused(TextOf(&reply));
   }
   return node_.Read(std::move(command), reply);
 }

@@ -265,9 +265,10 @@ enum Cell : size_t {
   kMaxLease,       // ms: the greatest --max-lease among the daemons
   kUnregistered,   // a daemon of a release without shard registries may be running
   kDoubt,          // why a server that hides an id may have lost data just now; or empty
+  kNow,
   kCells
 };
-inline constexpr absl::string_view kShape = "ntstbs";
+inline constexpr absl::string_view kShape = "ntstbst";
 }  // namespace met_row
 namespace shard_row {  // of check_shard.lua
 enum Cell : size_t { kNow = 1, kComplete, kCells };

@@ -173,8 +173,8 @@ bool FitsFastPath(const StoreRequest& request) {
 }
 
 void EncodeApply(absl::Span<const StoreRequest> requests, const std::string& marker,
-                 const std::string& instance, const KeyLayout& layout, StringPacker* packer,
-                 RespWriter* out) {
+                 const std::string& instance, int64_t cautious_ms, const KeyLayout& layout,
+                 StringPacker* packer, RespWriter* out) {
   out->Arg(static_cast<int64_t>(1 + requests.size()));
   out->Arg(layout.state_key());
   for (const StoreRequest& request : requests) layout.PutLockKey(NameOf(request), out);
@@ -193,6 +193,7 @@ void EncodeApply(absl::Span<const StoreRequest> requests, const std::string& mar
     }
   }
   packer->Mark();
+  packer->Arg(cautious_ms);
   packer->Arg(instance);
   layout.PutQueuePrefix(packer);
   packer->Arg(layout.AliveKey());

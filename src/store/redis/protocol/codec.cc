@@ -68,8 +68,8 @@ void EncodeBeat(const std::string& marker, const std::string& instance, const Ke
       .End(beat_arg::kEnd);
 }
 
-void EncodeRegistry(const std::string& marker, const RegistryCall& call, const KeyLayout& layout,
-                    RespWriter* out) {
+void EncodeRegistry(const std::string& marker, const RegistryCall& call, int64_t cautious_ms,
+                    const KeyLayout& layout, RespWriter* out) {
   static_assert(registry_key::kDaemons == 2 && registry_key::kReplicas == 3);
   out->Arg(int64_t{registry_key::kEnd - 1});
   out->Arg(layout.state_key());
@@ -82,11 +82,12 @@ void EncodeRegistry(const std::string& marker, const RegistryCall& call, const K
       .Put(registry_arg::kLeaves, call.leaves.has_value() ? absl::StrCat(Millis(*call.leaves)) : "")
       .Put(registry_arg::kReset, absl::StrCat(call.reset))
       .Put(registry_arg::kWantsReset, absl::StrCat(call.wants_reset))
+      .Put(registry_arg::kCautious, cautious_ms)
       .End(registry_arg::kEnd);
 }
 
 void EncodeForce(const ForceOp& op, const std::string& after, const std::string& marker,
-                 const KeyLayout& layout, RespWriter* out) {
+                 int64_t cautious_ms, const KeyLayout& layout, RespWriter* out) {
   out->Arg(int64_t{2});
   out->Arg(layout.state_key());
   layout.PutLockKey(op.name, out);
@@ -99,6 +100,7 @@ void EncodeForce(const ForceOp& op, const std::string& after, const std::string&
       .Put(force_arg::kAfter, after)
       .Put(force_arg::kRevocation, absl::StrCat(kRevocationOp, static_cast<int>(op.reason)))
       .Put(force_arg::kEpoch, op.epoch.has_value() ? absl::StrCat(*op.epoch) : "")
+      .Put(force_arg::kCautious, cautious_ms)
       .End(force_arg::kEnd);
 }
 
@@ -114,12 +116,14 @@ void EncodeWatch(const std::string& marker, const KeyLayout& layout, RespWriter*
 int64_t DeadlineOf(const RenewOp& op, int64_t from) { return from + Millis(op.lease); }
 
 void EncodeRenew(absl::Span<const Renewal> renewals, int64_t from, const std::string& marker,
-                 const KeyLayout& layout, RenewalPackers* packers, RespWriter* out) {
+                 int64_t cautious_ms, const KeyLayout& layout, RenewalPackers* packers,
+                 RespWriter* out) {
   out->Arg(static_cast<int64_t>(1 + renewals.size()));
   out->Arg(layout.state_key());
   packers->ops.Begin();
   packers->ops.Arg(CalmOf(marker, layout));
   packers->ops.Arg(from);
+  packers->ops.Arg(cautious_ms);
   packers->rest.Begin();
   const Renewal* before = nullptr;
   for (const Renewal& renewal : renewals) {
@@ -142,13 +146,14 @@ void EncodeRenew(absl::Span<const Renewal> renewals, int64_t from, const std::st
 }
 
 void EncodeLook(absl::Span<const KeyName> names, size_t max_holders, const std::string* after,
-                const KeyLayout& layout, RespWriter* out) {
+                int64_t cautious_ms, const KeyLayout& layout, RespWriter* out) {
   out->Arg(static_cast<int64_t>(names.size()));
   for (const KeyName& name : names) layout.PutLockKey(name, out);
   using namespace inspect_arg;
   auto args = InOrder(out, kMaxHolders)
                   .Put(kMaxHolders, static_cast<int64_t>(max_holders))
-                  .Put(kState, layout.state_key());
+                  .Put(kState, layout.state_key())
+                  .Put(kCautious, cautious_ms);
   if (after == nullptr) return args.End(kEndOfList);
   args.Put(kAfter, *after)
       .Put(kQueue, layout.LineKey(names[0]))

@@ -70,8 +70,8 @@ KnownRecord RecordOfGrant(const AcquireOp& op, int64_t granted);
 
 // `requests` are carried out in order, atomically. `instance` names the daemon in wait queues.
 void EncodeApply(absl::Span<const StoreRequest> requests, const std::string& marker,
-                 const std::string& instance, const KeyLayout& layout, StringPacker* packer,
-                 RespWriter* out);
+                 const std::string& instance, int64_t cautious_ms, const KeyLayout& layout,
+                 StringPacker* packer, RespWriter* out);
 // The heartbeat of a daemon that has entries in wait queues.
 void EncodeBeat(const std::string& marker, const std::string& instance, const KeyLayout& layout,
                 RespWriter* out);
@@ -84,11 +84,11 @@ struct RegistryCall {
   int64_t reset = 0;
   int64_t wants_reset = 0;
 };
-void EncodeRegistry(const std::string& marker, const RegistryCall& call, const KeyLayout& layout,
-                    RespWriter* out);
+void EncodeRegistry(const std::string& marker, const RegistryCall& call, int64_t cautious_ms,
+                    const KeyLayout& layout, RespWriter* out);
 // `after`: the hold after which a force-release of many holds continues; empty at first.
 void EncodeForce(const ForceOp& op, const std::string& after, const std::string& marker,
-                 const KeyLayout& layout, RespWriter* out);
+                 int64_t cautious_ms, const KeyLayout& layout, RespWriter* out);
 // Records at the server, for limits::kWatchSpan, that this daemon has a watch.
 void EncodeWatch(const std::string& marker, const KeyLayout& layout, RespWriter* out);
 struct Renewal {
@@ -103,13 +103,14 @@ struct RenewalPackers {
 // `from`: the predicted time of the server's clock, in ms. It is 0 if that is unknown, and no known
 // record is used then.
 void EncodeRenew(absl::Span<const Renewal> renewals, int64_t from, const std::string& marker,
-                 const KeyLayout& layout, RenewalPackers* packers, RespWriter* out);
+                 int64_t cautious_ms, const KeyLayout& layout, RenewalPackers* packers,
+                 RespWriter* out);
 // The deadline of a renewal that uses a known record.
 int64_t DeadlineOf(const RenewOp& op, int64_t from);
 // A call of inspect.lua. `after`: for a single key, the holder after which to continue; null for a
 // listing.
 void EncodeLook(absl::Span<const KeyName> names, size_t max_holders, const std::string* after,
-                const KeyLayout& layout, RespWriter* out);
+                int64_t cautious_ms, const KeyLayout& layout, RespWriter* out);
 
 // ---- Decoding ----
 

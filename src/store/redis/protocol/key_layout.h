@@ -170,6 +170,15 @@ inline constexpr absl::string_view kWatchedUntil = "watch";  // until when some 
 inline constexpr absl::string_view kWatchCounted = "0";
 // When dead daemons were last removed from #alive.
 inline constexpr absl::string_view kSwept = "swept";
+// In front of a lock's key: until when that key is taken, even without a record (ledger.lua).
+// Releases before 0.5.0 ignore these fields, and the next three.
+inline constexpr absl::string_view kLedger = "=";
+// The cursor at which the search for expired ledger entries continues, and when it last ran.
+inline constexpr absl::string_view kReaped = "reaped";
+// Until when the registry may lack a daemon, because it or the replica list was found missing.
+inline constexpr absl::string_view kPartial = "partial";
+// No replica was listed after this time.
+inline constexpr absl::string_view kListed = "listed";
 // "0": the running grace period may end early. Earlier releases wrote the time before which it may
 // not. Empty: it may not.
 inline constexpr absl::string_view kEarly = "early";

@@ -5,7 +5,7 @@
 //
 // failover/recovery.h defines the terms of the failover protocol: marker, opening, incarnation,
 // registry and replica list. In the comments on arguments, "it" is the calling daemon unless they
-// name a server.
+// name a server. kCautious is its cautious time (failover/cautious_clock.h).
 #pragma once
 
 #include <cstddef>
@@ -37,7 +37,8 @@ enum Position : size_t {
   // One MessagePack string, because each argument costs Redis about as much as a command:
   //  * the offset of the trailer, and the value that calm() in fast.lua expects;
   //  * the request_values of each request;
-  //  * the trailer, which only some paths read: the daemon's name, what turns a lock's key into
+  //  * the trailer, which only some paths read: the cautious time, the daemon's name, what turns a
+  //  lock's key into
   //    that of its wait queue (a prefix, and where to cut the key), the key of the daemons'
   //    heartbeats, and the marker.
   kRequests = 1,
@@ -58,6 +59,7 @@ enum Position : size_t {
   kAfter,                     // the hold after which to continue, from the last response; or empty
   kRevocation,                // the op id that records the reason
   kEpoch,                     // holds of a greater epoch are left alone; or empty
+  kCautious,
   kEnd
 };
 }
@@ -77,6 +79,7 @@ enum Position : size_t {
   kSameFor,     // ms for which a server that hides an id has been the same; empty: its ids show it
   kReplicas,    // how many a server without a replication id reports to a new connection; or empty
   kMayLag,      // kYes: this daemon has not waited for a replica that was once reported
+  kCautious,
   kEnd
 };
 }
@@ -87,6 +90,7 @@ enum Position : size_t {
   kLeaves,      // it signs off, and its last lease ends in so many ms; or empty
   kReset,       // it resets the replica list, unless the reset of this number was made; 0: no
   kWantsReset,  // it asks the other daemons for the reset of this number; 0: no
+  kCautious,
   kEnd
 };
 }
@@ -101,6 +105,7 @@ enum Position : size_t {
   kVouched,   // since an operator or the shard vouched that no lost lock is in use
   kToken,     // the greatest fencing token that it has seen
   kMaxLease,  // the greatest --max-lease among the daemons
+  kCautious,
   kEnd
 };
 }
@@ -123,6 +128,7 @@ namespace inspect_arg {
 enum Position : size_t {
   kMaxHolders = 1,  // to return for each key
   kState,           // the key of the state
+  kCautious,
   kEndOfList,
   // For one key alone:
   kAfter = kEndOfList,  // the holder after which to continue; empty: from the start
@@ -134,7 +140,7 @@ enum Position : size_t {
 namespace renew_arg {
 enum Position : size_t {
   // Both in MessagePack. The value that calm() expects, the time that the server's clock should
-  // show (ms; 0: unknown), and the renew_values of each hold.
+  // show (ms; 0: unknown), the cautious time, and the renew_values of each hold.
   kKnown = call_arg::kNext,
   kRest,  // the renew_rest of each hold, which the fast path does not read
   kEnd

@@ -8,11 +8,12 @@ local queue = require('queue')
 local reenter = require('reenter')
 local replies = require('replies')
 local save = require('save')
+local state = require('state')
 
 -- `first` is the daemon whose waiter may join instead.
 local function refuse(call, lock, request, first)
-  -- Another program's lock is polled instead, because that program may count its fields.
-  if request.queue >= QUEUE_WAIT and request.kind == OP_ACQUIRE and (lock.holds[1] or not lock.foreign) then
+  -- Another program's lock is polled instead, because that program may count its fields. So is a key without a record.
+  if request.queue >= QUEUE_WAIT and request.kind == OP_ACQUIRE and (lock.holds[1] or not (lock.foreign or lock.vanished)) then
     if not lock.waits then queue.mark(lock.key, FIELD_WAITS, '1') end
     lock.announce = true
     if request.mode ~= lock.mode and lock.mode ~= MODE_EXCLUSIVE then
@@ -23,7 +24,7 @@ local function refuse(call, lock, request, first)
   local needs_one = request.mode == MODE_PERMIT and lock.mode == MODE_PERMIT
   local free_at = first and call.now + CLAIM_TIME or needs_one and modes.first_free(call, lock) or locks.ends(lock)
   local holds = lock.unread and index.page(call, lock, MAX_HOLDERS, '') or lock.holds
-  return {ANSWER_BUSY, free_at < NEVER and free_at - call.now or -1,
+  return {ANSWER_BUSY, free_at < NEVER and state.left(call, free_at) or -1,
     replies.holders(call, lock, holds, lock.foreign, MAX_HOLDERS), lock.mode, first or lock.reserved or ''}
 end
 
@@ -33,7 +34,9 @@ local function join(call, lock, request)
   if request.place then first, place = queue.first(call, lock.key) end
   local is_next = first == call.daemon and place == request.place -- then a waiting writer came later
   if not is_next and (lock.writer_until or 0) > call.now then return refuse(call, lock, request) end
-  if not request.place and request.mode == MODE_PERMIT and request.queue >= QUEUE_ENQUEUE then first = queue.starving(call, lock.key) end
+  if not request.place and request.mode == MODE_PERMIT and request.queue >= QUEUE_ENQUEUE then
+    first = queue.starving(call, lock.key)
+  end
   if first and first ~= call.daemon then return refuse(call, lock, request, first) end
   if request.own_limit and request.limit ~= lock.limit then lock.limit, lock.new_limit = request.limit, true end
   return grant.add(call, lock, request)
@@ -43,7 +46,7 @@ end
 local function take(call, lock, request)
   local claims = lock.reserved == call.daemon and lock.kept_until > call.now and (request.queue >= QUEUE_ENQUEUE or request.place)
   if request.kind == OP_PROBE and not locks.is_held(lock) then return {ANSWER_BUSY, -1, {}, MODE_EXCLUSIVE, ''} end
-  if claims or not (lock.holds[1] or lock.foreign) and locks.ends(lock) <= call.now then
+  if claims or not (lock.holds[1] or lock.foreign) and locks.ends(lock) <= call.cautious then
     local first = request.place and not claims and queue.first(call, lock.key)
     if not first or first == call.daemon then return grant.start(call, lock, request) end
     if lock.stored then save(call, lock) end
@@ -57,8 +60,9 @@ local function take(call, lock, request)
 end
 
 return function(call, request)
-  if call.grace > call.now and request.kind ~= OP_TAKE_OVER and not request.vouched then
-    return {ANSWER_IN_GRACE, call.grace - call.now} -- also for a stored holder: restored data may be older than its release
+  -- Also for a stored holder: restored data may be older than its release.
+  if call.grace > call.cautious and request.kind ~= OP_TAKE_OVER and not request.vouched then
+    return {ANSWER_IN_GRACE, state.left(call, call.grace)}
   end
   local lock = locks.read(call, request.key, request.owner, request.id)
   if not lock then return {ANSWER_NO_LOCK} end

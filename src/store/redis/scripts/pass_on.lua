@@ -19,7 +19,7 @@ end
 return function(call, request)
   local key, action, daemon = request.key, request.action, request.daemon
   local lock = locks.read(call, key, '', '')
-  local free = lock and not lock.foreign and locks.ends(lock) <= call.now
+  local free = lock and not lock.foreign and locks.ends(lock) <= call.cautious
   local has_room = lock and not free and lock.mode ~= MODE_EXCLUSIVE and modes.has_room(lock)
   local may_join = has_room and (lock.writer_until or 0) <= call.now
   if action == PASS_ON_LEAVE then

@@ -1,6 +1,7 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- Restores a hold after a data loss. operation::Reclaim in src/base/store_types.h has the rules.
 local grant = require('grant')
+local ledger = require('ledger')
 local locks = require('lock')
 local modes = require('modes')
 local ops = require('ops')
@@ -43,6 +44,10 @@ local function reclaim(call, lock, request)
     return replies.granted(call, lock, hold, true), lock
   end
   if superseded or call.grace <= call.now then return replies.gone(lock, request.owner), lock end
+  if lock.vanished and request.mode ~= MODE_EXCLUSIVE then -- a record of this hold alone would hide the others
+    ledger.write(call, lock.key, math.max(lock.kept_until, call.now + request.lease + (request.delay or 0)))
+    return replies.gone(lock, request.owner), lock
+  end
   -- A session has one hold of a key at a time, so another one has ended since. Readers share a token, though, and a
   -- sessionless reclaim may be of a hold that was released through another daemon.
   local lead = hold and lock.mode ~= MODE_EXCLUSIVE and request.token - token_of(lock, hold)
@@ -50,7 +55,7 @@ local function reclaim(call, lock, request)
     locks.remove(call, lock, position, math.max(hold.min_hold_end, call.now + hold.delay), EVENT_LOST, LOST_BY_STORE)
     return reclaim(call, lock, request)
   end
-  if hold or not has_room(lock, request) or not lock.foreign and locks.ends(lock) <= call.now then
+  if hold or not has_room(lock, request) or not lock.foreign and locks.ends(lock) <= call.cautious then
     if lock.unread then return reclaim(call, locks.read(call, lock.key), request) end
     if has_newer(lock, request.token) then return replies.gone(lock, request.owner), lock end
     lock = grant.restart(call, lock, request)

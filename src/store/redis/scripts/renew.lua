@@ -3,6 +3,7 @@
 -- path next time. With `count` and `token`, it also stores what a quorum has agreed on (RenewOp::agreed).
 -- Each function returns the cells of protocol/answer_words.h's renewal_cell, from kRow on.
 local index = require('index')
+local ledger = require('ledger')
 local locks = require('lock')
 local record = require('record')
 local replies = require('replies')
@@ -50,7 +51,10 @@ local function in_place(call, request)
   if BEFORE_REDIS_7 then redis.call('HDEL', key, '') end -- if it is full, it lets a script go on once that has written
   redis.call('HSET', key, FIELD_HOLD .. hold.id, record.format(hold))
   if indexed and not call.migrating then index.extend(call, key, hold, expiry < ends) end
-  if hold.key_bound or expiry < ends then redis.call('PEXPIREAT', key, string.format(INT, ends)) end
+  if hold.key_bound or expiry < ends then
+    redis.call('PEXPIREAT', key, string.format(INT, ends))
+    if not call.migrating then ledger.write(call, key, ends) end
+  end
   if not hold.key_bound then return renewed(call, hold) end
   return renewed(call, hold, hold.granted, hold.key_bound - hold.granted, redis.call('HLEN', key))
 end

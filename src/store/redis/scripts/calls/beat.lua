@@ -5,7 +5,7 @@
 local clock = require('fast').clock
 local state = require('state')
 
-local call = state.new(KEYS[STATE], clock())
+local call = state.new(KEYS[STATE], NEVER, clock())
 local incarnation, opening, swept = unpack(redis.call('HMGET', KEYS[STATE], STATE_INCARNATION, STATE_OPENING, STATE_SWEPT))
 if (incarnation or '') .. '/' .. (opening or '') ~= ARGV[MARKER] then return state.check_marker(ARGV[MARKER], call.now) end
 redis.pcall('HSET', call.alive, ARGV[BEAT_LIFE], call.now_text)

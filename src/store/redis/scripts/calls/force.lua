@@ -1,10 +1,11 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- Ends holds at once, or fixes their ends so that no renewal moves them. ForceOp in src/base/store_types.h has the rules.
 -- KEYS: STATE, FIRST_LOCK
--- ARGV: MARKER, FORCE_HOLD_ID, FORCE_IMMEDIATE, FORCE_WITHIN, FORCE_AFTER, FORCE_REVOCATION, FORCE_EPOCH
+-- ARGV: MARKER, FORCE_HOLD_ID, FORCE_IMMEDIATE, FORCE_WITHIN, FORCE_AFTER, FORCE_REVOCATION, FORCE_EPOCH, FORCE_CAUTIOUS
 -- Replies a forced_row, ANSWER_NO_LOCK, or ANSWER_NEW_INCARNATION as apply.lua does.
 local clock = require('fast').clock
 local index = require('index')
+local ledger = require('ledger')
 local locks = require('lock')
 local ops = require('ops')
 local record = require('record')
@@ -15,7 +16,7 @@ local watchers = require('watchers')
 
 local key, id, immediate = KEYS[FIRST_LOCK], ARGV[FORCE_HOLD_ID], ARGV[FORCE_IMMEDIATE] == YES
 local within, epoch = tonumber(ARGV[FORCE_WITHIN]), tonumber(ARGV[FORCE_EPOCH])
-local call, refusal = state.open(ARGV[MARKER], clock())
+local call, refusal = state.open(ARGV[MARKER], tonumber(ARGV[FORCE_CAUTIOUS]), clock())
 if not call then return refusal end
 
 local function epoch_of(hold) return tonumber(hold.who:match('^%d+')) end
@@ -39,6 +40,7 @@ local function force_by_index(lock)
   local rows = replies.holders(call, lock, holds, nil, MAX_HOLDERS)
   if immediate then
     redis.call('UNLINK', key, lock.unread.index)
+    ledger.write(call, key, 0)
     call.wake = lock.waits or lock.mode == MODE_PERMIT
     return #lock.holds + lock.unread.holds, call.now, rows, ''
   end
@@ -66,7 +68,7 @@ local function force_read(lock)
     end
   end
   if immediate and id == '' then
-    lock.foreign, lock.kept_until, lock.kept_permits, lock.changed = nil, 0, nil, lock.stored
+    lock.foreign, lock.kept_until, lock.kept_permits, lock.changed = nil, 0, nil, lock.stored or lock.vanished
   end
   if lock.changed then save(call, lock) end
   if not foreign then lock.foreign = nil end

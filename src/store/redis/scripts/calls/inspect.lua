@@ -1,7 +1,8 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- Reports the holders of locks. It changes nothing.
 -- KEYS: the locks
--- ARGV: LOOK_ARG_MAX_HOLDERS, LOOK_ARG_STATE; for a single lock also LOOK_ARG_AFTER, LOOK_ARG_LINE, LOOK_ARG_ALIVE.
+-- ARGV: LOOK_ARG_MAX_HOLDERS, LOOK_ARG_STATE, LOOK_ARG_CAUTIOUS; for a single lock also LOOK_ARG_AFTER,
+-- LOOK_ARG_LINE, LOOK_ARG_ALIVE.
 -- Replies a report_row for each, which for a single lock has its wait queue; or ANSWER_NO_LOCK or a refused_row.
 -- It stops early after many holders, so there may be fewer rows than keys.
 local clock = require('fast').clock
@@ -11,7 +12,7 @@ local modes = require('modes')
 local replies = require('replies')
 local state = require('state')
 
-local call = state.new(ARGV[LOOK_ARG_STATE], clock())
+local call = state.new(ARGV[LOOK_ARG_STATE], tonumber(ARGV[LOOK_ARG_CAUTIOUS]), clock())
 local most, single = tonumber(ARGV[LOOK_ARG_MAX_HOLDERS]), ARGV[LOOK_ARG_LINE] ~= nil
 call.sweeps = 0
 
@@ -21,7 +22,7 @@ local function report(key)
   local kept_until, kept_permits = lock.kept_until, 0
   for _, time in pairs(lock.kept_permits or {}) do kept_until, kept_permits = math.max(kept_until, time), kept_permits + 1 end
   if not locks.is_held(lock) then
-    local kept_for = locks.ends(lock) - call.now
+    local kept_for = state.left(call, locks.ends(lock))
     if kept_for <= 0 then return {LOOK_FREE, 0, 0, {}, MODE_EXCLUSIVE, 0, 0, '', 0} end
     return {lock.reserved and LOOK_RESERVED or LOOK_KEPT_BACK, 0, kept_for, {}, lock.mode, lock.limit, 0, '', kept_permits}
   end

@@ -5,7 +5,7 @@
 -- ARGV: MARKER (of the server, without an opening), MEET_KNOWN_FOR, MEET_LOSSES, MEET_PROMOTED, and for hidden_loss.lua
 -- MEET_LACKS_GRANT, MEET_SAME_FOR, MEET_REPLICAS, MEET_MAY_LAG
 -- Answers ANSWER_DONE, that in ms, its losses, the greatest max lease among the daemons, whether a daemon of a release
--- without shard registries may be running, and the result of hidden_loss.lua.
+-- without shard registries may be running, the result of hidden_loss.lua, and the time.
 local count_losses = require('losses')
 local hidden_loss = require('hidden_loss')
 
@@ -41,4 +41,4 @@ if MAX_LEASE >= greatest then
   greatest = MAX_LEASE
   redis.call('HSET', KEYS[STATE], STATE_MAX_LEASE, MAX_LEASE, NODE_MAX_LEASE_UNTIL, string.format(INT, now + 30000 + MAX_LEASE))
 end
-return {ANSWER_DONE, math.max(0, now - since), lost, greatest, unregistered_until > now and 1 or 0, doubt or ''}
+return {ANSWER_DONE, math.max(0, now - since), lost, greatest, unregistered_until > now and 1 or 0, doubt or '', now}

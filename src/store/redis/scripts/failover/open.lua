@@ -3,7 +3,8 @@
 -- decision together with the daemon's registry entry.
 -- KEYS: STATE, DAEMONS, REPLICAS
 -- ARGV: MARKER (of the server, without an opening), OPEN_NO_GRACE, OPEN_LEFT, OPEN_TOKEN, OPEN_LIFE, OPEN_ADDRESS, OPEN_CLOCK,
--- OPEN_LAST_MARKER, OPEN_MAX_LEASE, OPEN_HOLDS_FOR, OPEN_RESET, OPEN_EPOCH, OPEN_SAME_FOR, OPEN_REPLICAS, OPEN_MAY_LAG
+-- OPEN_LAST_MARKER, OPEN_MAX_LEASE, OPEN_HOLDS_FOR, OPEN_RESET, OPEN_EPOCH, OPEN_SAME_FOR, OPEN_REPLICAS, OPEN_MAY_LAG,
+-- OPEN_CAUTIOUS
 -- Answers an opened_row (answer_words.h), with ANSWER_NEWER_FORMAT for data of a newer format.
 local grace_rule = require('grace_rule')
 local hidden_loss = require('hidden_loss')
@@ -20,6 +21,7 @@ epoch, epoch_of = string.match(epoch or '', '^(%d+) (.*)$')
 if epoch_of ~= stored_inc then epoch = nil end
 local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
+local cautious = math.min(now, ARGV[OPEN_CAUTIOUS])
 if stored_format and (tonumber(stored_format) or math.huge) > FORMAT then
   return {ANSWER_NEWER_FORMAT, 0, now, stored_format, '', 0, 0, 0, 0, {}, 0, 0, 0, 0, 0}
 end
@@ -60,6 +62,9 @@ stored_grace = tonumber(stored_grace or 0) or now + span -- what cannot be read 
 local seconds, micros = string.match(opening or '', '^(%d+)%.(%d+)$')
 local opened_at = seconds and seconds * 1000 + math.floor(micros / 1000) or 0
 
+if stored_inc and registration.note_if_missing(now, span) then stored_early = '' end
+local partial_until, last_listed = unpack(redis.call('HMGET', state, STATE_PARTIAL, STATE_LISTED))
+
 -- When replicas were last listed, which dates the data; and when this server was one of them.
 local dated, listed_itself, listed_by = 0, 0, ''
 local replicas = redis.call('HGETALL', KEYS[REPLICAS])
@@ -73,6 +78,8 @@ end
 -- Why its data may lack a daemon that holds something; nil where it was a replica of the marker's incarnation a short while
 -- ago, has not restarted since, and has been promoted once.
 local function doubt_of_daemons()
+  if (tonumber(partial_until) or 0) > cautious then return 'its list of daemons was recently evicted or deleted' end
+  if stored_grace > cautious and stored_grace <= now then return 'its clock has jumped during a grace period' end
   local replication, server = redis.pcall('INFO', 'replication'), redis.pcall('INFO', 'server')
   if type(replication) ~= 'string' or type(server) ~= 'string' then return 'it does not report its replication history' end
   local previous = string.match(replication, 'master_replid2:(%x+)')
@@ -93,7 +100,7 @@ local life, others = ARGV[OPEN_LIFE], false
 local entry_until, reclaimed = string.match(redis.call('HGET', KEYS[DAEMONS], life) or '', '^(%d+) (.*)$')
 entry_until = tonumber(entry_until or 0)
 -- Each opening adds at most one entry, and removes the expired ones of a portion.
-if not registration.visit_entries(now, function(name) others = others or name ~= life end, true) then others = true end
+if not registration.visit_entries(cautious, function(name) others = others or name ~= life end, true) then others = true end
 
 local facts = {now = now, span = span, grace = stored_grace, early = (stored_early or '') ~= '', opened_at = opened_at,
   raised_by = (lost_since or stored_grace > now) and span - stored_span or 0, left_at = now - ARGV[OPEN_LEFT],
@@ -138,7 +145,8 @@ if others and MAX_LEASE > stored_span then
     string.format(INT, known_span))
 end
 local blind, listed, connected = registration.register({now = now, span = span, grace = grace, early = early, opening = opening,
-  life = life, reclaimed = facts.origin == 'new' or reclaimed == opening, dated = dated})
+  life = life, reclaimed = facts.origin == 'new' or reclaimed == opening, dated = dated,
+  last_listed = tonumber(last_listed) or 0})
 return {ANSWER_DONE, math.max(0, grace - now), now, why, inc .. '/' .. opening, early and 1 or 0, facts.registered and 1 or 0,
   now - dated, blind, listed, span, MAX_LEASE > known_span and math.max(0, known_at - now) or 0, known_span, connected,
   tonumber(resets or 0) or 0}

@@ -7,7 +7,7 @@
 -- any of the cluster, may have lost something), SLOT_LOSSES (of this server, when that was known), SLOT_LOST_FOR (ms since
 -- locks may have been lost while the slot moved; or empty), SLOT_SEEN (ms since it saw the marker; or empty),
 -- SLOT_VOUCHED (ms since the operator vouched that nobody holds; or empty),
--- SLOT_TOKEN, SLOT_MAX_LEASE (ms: the greatest that any node has reported lately)
+-- SLOT_TOKEN, SLOT_MAX_LEASE (ms: the greatest that any node has reported lately), SLOT_CAUTIOUS
 -- Answers an opened_slot_row; or ANSWER_NEW_INCARNATION, now, 0: the server has lost data since it was met.
 local count_losses = require('losses')
 
@@ -42,8 +42,9 @@ local opening = st[6]
 -- Daemons see the same event a moment apart. That lengthens a running grace period, but is no reason to reclaim again.
 local begins = grace > math.max(now, grace_before > now and grace_before + CLOCK_SKEW or 0)
 if not opening or st[2] ~= inc or begins then opening = time[1] .. '.' .. time[2] end
+local runs = grace > now or grace > 0 and grace_before > tonumber(ARGV[SLOT_CAUTIOUS])
 redis.call('HSET', state, STATE_FORMAT, FORMAT, STATE_INCARNATION, inc,
-  STATE_GRACE, string.format(INT, grace > now and grace or 0),
+  STATE_GRACE, string.format(INT, runs and grace or 0),
   STATE_MAX_LEASE, string.format(INT, span), STATE_OPENING, opening)
 if tonumber(ARGV[SLOT_TOKEN]) > (tonumber(st[5] or 0) or math.huge) then
   redis.call('HSET', state, STATE_TOKEN, ARGV[SLOT_TOKEN])

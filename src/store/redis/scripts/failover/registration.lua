@@ -50,6 +50,25 @@ local function visit_entries(now, visit, sample)
   return not (is_large and sample)
 end
 
+-- Whether the state is that of a cluster's shard, whose name ends with a hash tag.
+local function is_of_shard() return KEYS[STATE]:sub(-1) == '}' end
+
+-- Returns whether the key exists, and removes the expiry that older releases set, because a volatile policy would evict it.
+local function keep(key)
+  local ttl = redis.call('PTTL', key)
+  if ttl >= 0 and not is_of_shard() then redis.pcall('PERSIST', key) end
+  return ttl ~= -2
+end
+
+-- A registry that was evicted or deleted fills again, but without the daemons that are silent. So no grace period may end early
+-- until their entries would have expired. Returns whether that has happened.
+local function note_if_missing(now, span)
+  if keep(KEYS[DAEMONS]) and keep(KEYS[REPLICAS]) then return false end
+  redis.call('HDEL', KEYS[STATE], '') -- as in registry.lua
+  redis.call('HSET', KEYS[STATE], STATE_PARTIAL, string.format(INT, now + 2 * span + 2 * PAUSE), STATE_EARLY, '')
+  return true
+end
+
 -- Looks up a field in a reply of HGETALL.
 local function field_of(hash, name)
   for i = 1, #hash, 2 do
@@ -57,21 +76,22 @@ local function field_of(hash, name)
   end
 end
 
--- Writes the daemon's entry and lists the replicas. `entry` has now, span, grace, early, opening, life, reclaimed and dated,
--- as open.lua names them. Returns for how many ms unlisted replicas may have recent data, the replicas that were listed
--- lately before this call, and how many are connected. Data that has a later listing also has this entry.
+-- Writes the daemon's entry and lists the replicas. `entry` has now, span, grace, early, opening, life, reclaimed, dated and
+-- last_listed, as open.lua names them. Returns for how many ms unlisted replicas may have recent data, the replicas that were
+-- listed lately before this call, and how many are connected. Data that has a later listing also has this entry.
 local function register(entry)
   local reach = 2 * entry.span + 2 * PAUSE
   redis.call('HSET', KEYS[DAEMONS], entry.life,
     string.format(INT, entry.now + reach) .. ' ' .. (entry.reclaimed and entry.opening or ''))
-  redis.call('PEXPIRE', KEYS[DAEMONS], string.format(INT, reach))
   local known = redis.call('HGETALL', KEYS[REPLICAS])
   if field_of(known, REPLICAS_OPENING) ~= entry.opening then
     -- Those of before may have data that is fresh, and are not known here, until it is stale. A grace that does not end early
-    -- lasts as long.
+    -- lasts as long. The same goes for the replicas of a list that has vanished.
+    local blind = entry.early and entry.grace or 0
+    if #known == 0 and entry.last_listed > 0 then blind = math.min(entry.last_listed, entry.now) + entry.span + CLOCK_SKEW end
     redis.call('DEL', KEYS[REPLICAS])
     redis.call('HSET', KEYS[REPLICAS], REPLICAS_OPENING, entry.opening,
-      REPLICAS_BLIND, string.format(INT, entry.early and entry.grace or 0),
+      REPLICAS_BLIND, string.format(INT, blind),
       REPLICAS_DATED, string.format(INT, entry.dated))
     known = redis.call('HGETALL', KEYS[REPLICAS])
   end
@@ -87,8 +107,15 @@ local function register(entry)
     end
   end
   local connected = list_replicas(entry.now, false, field_of(known, REPLICAS_OF))
-  redis.call('PEXPIRE', KEYS[REPLICAS], string.format(INT, reach))
+  if (connected > 0 or entry.early) and entry.last_listed < entry.now then -- ahead of time, so that it seldom changes
+    redis.call('HSET', KEYS[STATE], STATE_LISTED, string.format(INT, entry.now + entry.span))
+  end
+  if is_of_shard() then -- its registry moves to another slot when the shard's slots change
+    redis.call('PEXPIRE', KEYS[DAEMONS], string.format(INT, reach))
+    redis.call('PEXPIRE', KEYS[REPLICAS], string.format(INT, reach))
+  end
   return unknown_for, recent, connected
 end
 
-return {list_replicas = list_replicas, reset_replicas = reset_replicas, visit_entries = visit_entries, register = register}
+return {list_replicas = list_replicas, reset_replicas = reset_replicas, visit_entries = visit_entries, register = register,
+  note_if_missing = note_if_missing, is_of_shard = is_of_shard}

@@ -3,6 +3,7 @@
 -- and returns nil. The general code then carries out the request.
 --
 -- Scripts name these functions one by one, because a copy is cheaper to call (linker/linker.h).
+local ledger = require('ledger')
 
 -- Returns the server's time in ms, as a number and as text.
 local function clock()
@@ -26,13 +27,13 @@ local function calm(expected, now)
   redis.call('EXISTS', KEYS[STATE] .. '?') -- as in state.lua
   local state = redis.pcall('HMGET', KEYS[STATE], STATE_INCARNATION, STATE_OPENING, STATE_GRACE)
   if (state[1] or '') .. '/' .. (state[2] or '') ~= expected then return false end
-  if state[3] ~= '0' and (tonumber(state[3]) or math.huge) > (now or redis.call('TIME')[1] * 1000) then return false end
+  if state[3] ~= '0' then return false end -- the first grant after a grace period writes that
   return true, redis.call('PUBSUB', 'NUMSUB', (KEYS[STATE]:match(PREFIX_PATTERN) or '') .. CHANNEL_WATCH)[2] > 0 and {}
 end
 
 -- Whether another daemon is first in the key's wait queue. Nil if the first one is dead or is being passed over.
 local function others_first(key, now, trailer)
-  local at, daemon, queue_prefix, key_from = cmsgpack.unpack_limit(ARGV[APPLY_REQUESTS], 3, trailer)
+  local at, _, daemon, queue_prefix, key_from = cmsgpack.unpack_limit(ARGV[APPLY_REQUESTS], 4, trailer)
   local entry = redis.pcall('ZRANGE', queue_prefix .. key:sub(key_from), '0', '0')[1]
   local first = entry and entry:match('^[^\31]*')
   if not first or first == daemon then return false end
@@ -40,24 +41,32 @@ local function others_first(key, now, trailer)
   return (tonumber(redis.pcall('HGET', alive, first)) or 0) + DAEMON_SILENCE > now or nil
 end
 
--- Takes a key that does not exist, or has only a reservation. Returns the token as a number and as text.
--- The caller stores it as the last one.
+-- Takes a key that does not exist, or has only a reservation, unless the ledger has an entry for it. Returns the token as a
+-- number and as text. The caller stores it as the last one.
 local function acquire(key, now, now_text, last_token, owner, hold_field, ops_field, op, terms, lease, note, waits)
   local token = (now - TOKEN_EPOCH) * TOKENS_PER_MILLI
   if token <= last_token then token = last_token + 1 end
   if token > MAX_TOKEN then return nil end
   local text, record = string.format(INT, token), '1\31' .. now_text .. terms
-  local try = redis.pcall
+  local try, ends = redis.pcall, string.format(INT, now + lease)
+  if try('HSETNX', KEYS[STATE], LEDGER .. key, ends) ~= 1 then return nil end
   local added
   if waits then
     added = try('HSET', key, owner, '1', FIELD_TOKEN, text, hold_field, record, ops_field, op, FIELD_WAITS, '1') == 5
   else
     added = try('HSET', key, owner, '1', FIELD_TOKEN, text, hold_field, record, ops_field, op) == 4
   end
-  if not added then return nil end
-  local noted = not note or try('HSET', key, FIELD_NOTE .. hold_field:sub(3), note) == 1
-  if noted and try('PEXPIREAT', key, string.format(INT, now + lease)) == 1 then return token, text end
-  try('DEL', key) -- the server refused a command, and the lock would never expire
+  local noted = added and (not note or try('HSET', key, FIELD_NOTE .. hold_field:sub(3), note) == 1)
+  if noted and try('PEXPIREAT', key, ends) == 1 then
+    if token % GRANTS_PER_REAP == 0 then
+      local _, trailer = cmsgpack.unpack_limit(ARGV[APPLY_REQUESTS], 1, 0)
+      local _, cautious = cmsgpack.unpack_limit(ARGV[APPLY_REQUESTS], 1, trailer)
+      ledger.reap(math.min(cautious, now), ENTRIES_PER_REAP)
+    end
+    return token, text
+  end
+  if added then try('DEL', key) end -- the server refused a command, and the lock would never expire
+  try('HDEL', KEYS[STATE], LEDGER .. key)
 end
 
 -- Deletes a lock that has only this hold, with one count and no minimum hold. Waiters need a notification, so a lock that
@@ -78,11 +87,13 @@ local function release(key, owner, hold_field, ops_field, op, who, handoff)
   -- Numbers that are out of range make it something else than a lock. Up to 15 digits they are in range.
   if lease_at > 19 or max_hold_at - lease_at > 16 or who_at - max_hold_at > 18 then return nil end
   if not token:find('^[1-9]%d*$') or #token > 15 and token + 0 > MAX_TOKEN then return nil end
-  return try('DEL', key) == 1 or nil, waits
+  if try('DEL', key) ~= 1 then return nil end
+  try('HDEL', KEYS[STATE], LEDGER .. key)
+  return true, waits
 end
 
 -- Moves the expiry of a lock whose record and number of fields are as the daemon knows them. That record says whose hold
--- it is, and that it ends with its key.
+-- it is, and that it ends with its key. The caller updates the ledger.
 local function renew(key, hold_field, record, size, deadline)
   return redis.pcall('HGET', key, hold_field) == record and redis.pcall('HLEN', key) == size
     and redis.pcall('PEXPIREAT', key, deadline, 'GT') == 1 or nil

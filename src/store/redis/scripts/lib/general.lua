@@ -2,6 +2,7 @@
 -- Carries out any request of calls/apply.lua, whatever the lock contains. protocol/request_words.h has the arguments.
 local acquire = require('acquire')
 local contended = require('contended')
+local ledger = require('ledger')
 local pass_on = require('pass_on')
 local queue = require('queue')
 local reclaim = require('reclaim')
@@ -11,9 +12,13 @@ local watchers = require('watchers')
 
 -- `is_calm` and `audience` come from calm() in fast.lua. Returns `call` (state.lua), or nil and the call's reply.
 local function open(is_calm, audience, now, now_text, trailer)
-  local _, daemon, _, _, _, marker = cmsgpack.unpack_limit(ARGV[APPLY_REQUESTS], is_calm and 1 or 5, trailer)
+  local _, cautious, daemon, _, _, _, marker = cmsgpack.unpack_limit(ARGV[APPLY_REQUESTS], is_calm and 2 or 6, trailer)
   local call, reply
-  if is_calm then call = state.new(KEYS[STATE], now, now_text) else call, reply = state.open(marker, now, now_text) end
+  if is_calm then
+    call = state.new(KEYS[STATE], cautious, now, now_text)
+  else
+    call, reply = state.open(marker, cautious, now, now_text)
+  end
   if not call then return nil, reply end
   if not call.grace or call.grace < 0 then return nil, {err = 'HOLDFAST ' .. KEYS[STATE] .. ' has an invalid number'} end
   call.daemon, call.is_calm = daemon, is_calm
@@ -84,8 +89,11 @@ end
 -- `expected` is the value for calm() in fast.lua.
 local function close(call, reply, expected)
   if call.new_token then
-    local calm = (CLUSTER or call.grace > call.now) and '' or call.audience and expected .. '@' .. call.audience.ends or expected
+    local calm = (CLUSTER or call.grace > call.cautious) and ''
+      or call.audience and expected .. '@' .. call.audience.ends or expected
     redis.call('HSET', KEYS[STATE], STATE_TOKEN, string.format(INT, call.token), STATE_CALM, calm)
+    if CLUSTER and call.grace > 0 and call.grace <= call.cautious then redis.call('HSET', KEYS[STATE], STATE_GRACE, '0') end
+    if call.reaps then ledger.reap(call.cautious, ENTRIES_PER_REAP) end
   end
   if call.audience then reply[1] = call.audience.concerned and ANSWER_DONE_AND_WATCHED or ANSWER_DONE_BESIDE_WATCHERS end
   return reply

@@ -14,6 +14,7 @@ local function next_token(call)
   local last, by_clock = state.last_token(call), (call.now - TOKEN_EPOCH) * TOKENS_PER_MILLI
   if last >= MAX_TOKEN then error({err = 'the fencing tokens are exhausted'}) end
   call.token, call.new_token = by_clock > last and by_clock <= MAX_TOKEN and by_clock or last + 1, true
+  call.reaps = call.reaps or call.token % GRANTS_PER_REAP == 0
   return call.token
 end
 

@@ -49,9 +49,9 @@ end
 local function count_unread(call, lock, owners)
   local index = state.beside(call, PREFIX_INDEX, lock.key)
   local unread = {index = index, ends = 0, holds = redis.call('ZCOUNT', index, '(' .. call.now_text, '+inf') - #lock.holds,
-    taken = redis.call('ZCOUNT', index, '-inf', '(-' .. call.now_text)}
+    taken = redis.call('ZCOUNT', index, '-inf', '(-' .. string.format(INT, call.cautious))}
   for _, owner in ipairs(owners) do
-    if lock.fields[owner] and -(redis.call('ZSCORE', index, owner) or 0) > call.now then unread.taken = unread.taken - 1 end
+    if lock.fields[owner] and -(redis.call('ZSCORE', index, owner) or 0) > call.cautious then unread.taken = unread.taken - 1 end
   end
   local last = unread.taken > 0 and redis.call('ZRANGE', index, '0', string.format(INT, #owners), 'WITHSCORES') or {}
   for i = #last - 1, 1, -2 do
@@ -78,7 +78,7 @@ local function read(call, key, owner, id)
     if i > 1 then call.sweeps = call.sweeps - holds end
   end
   if head[1] ~= MARK_SHARED and call.sweeps > 0 then
-    local ended = redis.call('ZRANGEBYSCORE', index, '-' .. call.now_text, '(0', 'LIMIT', '0', '16')
+    local ended = redis.call('ZRANGEBYSCORE', index, '-' .. string.format(INT, call.cautious), '(0', 'LIMIT', '0', '16')
     for i = #ended, 1, -1 do
       if ended[i]:sub(1, 2) ~= FIELD_KEPT then table.remove(ended, i) end
     end
@@ -119,7 +119,8 @@ local function extend(call, key, hold, is_last)
 end
 
 local function first_free(call, lock)
-  return -redis.call('ZREVRANGEBYSCORE', lock.unread.index, '(-' .. call.now_text, '-inf', 'WITHSCORES', 'LIMIT', '0', '1')[2]
+  local from = '(-' .. string.format(INT, call.cautious)
+  return -redis.call('ZREVRANGEBYSCORE', lock.unread.index, from, '-inf', 'WITHSCORES', 'LIMIT', '0', '1')[2]
 end
 
 -- Returns up to `most` live holds in the order of their deadlines, and a cursor if there are more.

@@ -6,9 +6,10 @@
 -- and kept_permits. `foreign` is the part of the lock that another program took: owner, count and expiry.
 -- `fields` has the stored counts of owners, and the holds' ops and notes. `removed` lists the holds that have ended.
 -- `unread` describes the holds that index.lua left out. `changed` says that it needs saving, and
--- `keeps_expiry` that none of its times has changed.
+-- `keeps_expiry` that none of its times has changed. `vanished`: there is no record, and kept_until comes from the ledger.
 local events = require('events')
 local index = require('index')
+local ledger = require('ledger')
 local modes = require('modes')
 local record = require('record')
 
@@ -19,9 +20,9 @@ end
 
 local function is_held(lock) return #lock.holds > 0 or lock.foreign or lock.unread and lock.unread.holds > 0 end
 
--- When the key is free at the latest, if nothing is renewed.
-local function ends(lock)
-  local last, holds, rest = lock.kept_until, lock.holds, lock.foreign or lock.unread
+-- When the key is free at the latest, if nothing is renewed. With `own`, another program's part does not count.
+local function ends(lock, own)
+  local last, holds, rest = lock.kept_until, lock.holds, not own and lock.foreign or lock.unread
   if rest and rest.ends > last then last = rest.ends end
   for i = 1, #holds do
     local hold = holds[i]
@@ -66,7 +67,7 @@ local function remove(call, lock, position, kept_until, event, reason)
   if lock.removed then table.insert(lock.removed, hold) else lock.removed = {hold} end
   lock.changed = true
   if call.audience then events.note(call, lock, event, hold, reason) end
-  if kept_until <= call.now then return end
+  if kept_until <= call.cautious then return end
   if lock.mode == MODE_PERMIT then return modes.keep_permit(lock, hold, kept_until) end
   lock.kept_until = math.max(lock.kept_until, kept_until)
 end
@@ -140,7 +141,11 @@ local function read(call, key, owner, id)
     lock.is_string = true
     return lock
   end
-  if size == 0 then return new(key) end
+  if size == 0 then
+    local lock, taken_until = new(key), ledger.taken_until(call, key)
+    if taken_until then lock.kept_until, lock.vanished, lock.waits = taken_until, true, true end
+    return lock
+  end
   if owner and size > SMALL_LOCK_FIELDS then
     local reply, owners = index.read(call, key, owner, id)
     local lock = reply and parse(call, key, reply)

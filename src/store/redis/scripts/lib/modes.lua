@@ -19,7 +19,7 @@ local function parse_field(call, lock, field, value)
     return true
   end
   local kept_until = field:sub(1, 2) == FIELD_KEPT and record.whole(value, MAX_TOKEN)
-  if kept_until and kept_until > call.now then
+  if kept_until and kept_until > call.cautious then
     lock.kept_permits = lock.kept_permits or {}
     lock.kept_permits[field] = kept_until
   elseif kept_until then

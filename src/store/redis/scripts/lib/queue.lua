@@ -2,6 +2,7 @@
 -- A key's wait queue, which all daemons share. An entry is a daemon's name, byte 31, and a number: that of a FIFO waiter,
 -- or 0 for all of the daemon's barging waiters. The hash `call.alive` has each daemon's last heartbeat, negated if it has
 -- failed to claim a key since.
+local ledger = require('ledger')
 local state = require('state')
 
 -- A full server lets a script go on once that has written, and a deletion counts. Waiters for a busy key use this, or daemons
@@ -107,6 +108,7 @@ local function wake(call, key, row)
   local code, channel = type(row) == 'table' and row[ROW_CODE] or row, state.beside(call, CHANNEL_FREE, key)
   local can_report = code == ANSWER_BUSY or code == ANSWER_RELEASED
   local daemon = can_report and call.grace <= call.now and redis.call('EXISTS', key) == 0 and first(call, key)
+  if daemon and ledger.taken_until(call, key) then daemon = nil end -- a reservation would hide that
   local claim_by = daemon and string.format(INT, call.now + CLAIM_TIME)
   if not daemon or redis.pcall('HSET', key, FIELD_KEPT, claim_by, FIELD_RESERVED, daemon, FIELD_WAITS, '1') ~= 3 then
     redis.pcall(WAKE, channel, '')

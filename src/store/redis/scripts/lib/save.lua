@@ -2,6 +2,7 @@
 -- Writes a changed lock (lock.lua) to its hash.
 local events = require('events')
 local index = require('index')
+local ledger = require('ledger')
 local locks = require('lock')
 local record = require('record')
 local state = require('state')
@@ -46,7 +47,7 @@ local function changed_fields(call, lock, counts)
     end
   end
   if lock.announce then put(FIELD_WAITS, '1') end
-  if lock.kept_until > call.now then put(FIELD_KEPT, string.format(INT, lock.kept_until)) end
+  if lock.kept_until > call.cautious then put(FIELD_KEPT, string.format(INT, lock.kept_until)) end
   if lock.kept_permits then
     for field, kept_until in pairs(lock.kept_permits) do put(field, string.format(INT, kept_until)) end
   end
@@ -78,7 +79,7 @@ end
 -- Call it once for a lock.
 return function(call, lock)
   local ends, permits = locks.ends(lock), lock.mode == MODE_PERMIT
-  local free = ends <= call.now and not lock.foreign
+  local free = ends <= call.cautious and not lock.foreign
   local has_room = free or permits and (lock.removed or lock.ended_permits) or lock.removed and not locks.is_held(lock)
   -- The release of an earlier permit may have cleared `waits`.
   local wakes = has_room and lock.waits or free and permits
@@ -90,5 +91,6 @@ return function(call, lock)
     lock.stored = false
   end
   if not free then write(call, lock, ends, wakes) end
+  if not lock.keeps_expiry then ledger.write(call, lock.key, lock.foreign and locks.ends(lock, true) or ends) end
   if lock.events then events.commit(call, lock) end
 end

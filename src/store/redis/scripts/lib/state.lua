@@ -14,8 +14,9 @@ local function each(command, key, arguments)
 end
 
 -- Returns the table that the other modules know as `call`, before the state is read. `sweeps` bounds the expired holds that
--- one call removes from large locks.
-local function new(state_key, now, now_text)
+-- one call removes from large locks. A holder loses its lock at `now`, the server's time. Others are kept out until
+-- `cautious`, the daemon's cautious time, has passed the lock's end too.
+local function new(state_key, cautious, now, now_text)
   local prefix, space, alive = '', DEFAULT_SPACE, KEY_ALIVE_BARE
   local tag = CLUSTER and state_key:sub(-LENGTH_OF_TAG) or ''
   if state_key ~= KEY_STATE_BARE .. tag then
@@ -25,7 +26,12 @@ local function new(state_key, now, now_text)
   -- While a slot migrates, keys beyond KEYS may be on the other server. This then fails, before anything is written.
   if CLUSTER then redis.call('EXISTS', state_key .. '?') end
   return {now = now, now_text = now_text, prefix = prefix, infix = tag .. space, alive = alive .. tag, grace = 0, sweeps = 16,
-    wake = false, token = nil}
+    wake = false, token = nil, state_key = state_key, cautious = cautious < now and cautious or now}
+end
+
+-- The ms for which something that ends at `time` keeps others out. The cautious time catches up within the longest lease.
+local function left(call, time)
+  return time > call.now and time - call.now or math.max(0, math.min(time - call.cautious, MAX_LEASE))
 end
 
 -- Names a lock's wait queue, index or channel.
@@ -57,8 +63,8 @@ end
 -- Returns `call` with grace (the end of the grace period; nil if it cannot be read) and audience. That is a table
 -- for watchers.lua if anybody watches any key. Outside a cluster, its `ends` is STATE_WATCHED_UNTIL.
 -- If the marker differs, returns nil and the call's reply.
-local function open(marker, now, now_text)
-  local call = new(KEYS[STATE], now, now_text)
+local function open(marker, cautious, now, now_text)
+  local call = new(KEYS[STATE], cautious, now, now_text)
   local reply = check_marker(marker, now)
   if reply then return nil, reply end
   local state = redis.call('HMGET', KEYS[STATE], STATE_GRACE, STATE_WATCHED_UNTIL)
@@ -71,4 +77,4 @@ local function open(marker, now, now_text)
   return call
 end
 
-return {each = each, new = new, beside = beside, last_token = last_token, check_marker = check_marker, open = open}
+return {each = each, new = new, left = left, beside = beside, last_token = last_token, check_marker = check_marker, open = open}
