@@ -139,7 +139,8 @@ def test_the_loss_of_one_lock_is_the_loss_of_all(redis_server):
             redis_server.client.delete("holdfast:default:b")
             assert ran.wait() == 125
             assert "lost the lock b" in ran.err.text()
-        assert client.inspect("a").free and client.inspect("b").free
+        assert client.inspect("a").free
+        client.acquire("b", wait=10)  # a deleted lock stays taken until its lease ends
 
 
 def test_acquire_prints_each_lock(daemon, client):

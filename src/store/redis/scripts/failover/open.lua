@@ -62,7 +62,8 @@ stored_grace = tonumber(stored_grace or 0) or now + span -- what cannot be read 
 local seconds, micros = string.match(opening or '', '^(%d+)%.(%d+)$')
 local opened_at = seconds and seconds * 1000 + math.floor(micros / 1000) or 0
 
-if stored_inc and registration.note_if_missing(now, span) then stored_early = '' end
+-- A state without a parent was never opened: it is new, or check_marker has begun it with a full grace period.
+if parent and registration.note_if_missing(now, span) then stored_early = '' end
 local partial_until, last_listed = unpack(redis.call('HMGET', state, STATE_PARTIAL, STATE_LISTED))
 
 -- When replicas were last listed, which dates the data; and when this server was one of them.
