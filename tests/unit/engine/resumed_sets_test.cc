@@ -28,6 +28,22 @@ TEST_F(ResumeElsewhere, TwoSetsThatFailKeepNoKeyOfTheirEarlierAttempts) {
   EXPECT_EQ(rig_.OwnerOf("a"), "");
 }
 
+TEST_F(ResumeElsewhere, ASetThatFailsKeepsNoKeyThatEarlierAttemptsEnteredTwice) {
+  rig_.Take(9, rig_.MakeAcquire("b", kBob));
+  TakeUp(1, 6, {});
+  rig_.Do(ConfirmResume{1});
+  rig_.HoldUp();
+  AcquireAll set = MakeSet({"a", "b"}, {}, kAlice);
+  set.command_id = "c1";
+  const uint64_t request = rig_.Tell(1, set);
+  const AcquireOp& attempt = std::get<AcquireOp>(rig_.held_up().back().op);
+  TakeElsewhere("a", attempt.hold.epoch, "of another set");
+  ASSERT_EQ(TakeElsewhere("a", attempt.hold.epoch, std::string(attempt.op_id)).hold_count, 2);
+  rig_.LetGo();
+  EXPECT_TRUE(rig_.Answer<NoneGranted>(1, request));
+  EXPECT_EQ(rig_.OwnerOf("a"), "");
+}
+
 TEST_F(ResumeElsewhere, ASetThatFailsBeforeTheConfirmationLeavesAHoldThatItReentered) {
   rig_.Take(9, rig_.MakeAcquire("b", kBob));
   TakeElsewhere("a", 6);
