@@ -47,6 +47,7 @@ struct Hold {
   Nanos work_until = 0;
   Nanos max_hold_near = INT64_MAX;
   std::optional<client::HoldValidity> validity;  // of a sessionless lock
+  bool joined = false;  // its first grant re-entered a hold that the client had given up
 };
 
 class Holder {

@@ -337,7 +337,8 @@ void Client::OnReply(uint64_t request_id, const v1::SessionReply& reply) {
   } else if (reply.has_release() && request.released.has_value() && has_session_) {
     const bool in_time = process_->Now() < request.valid_until;
     // An erratic client may have a re-entry in flight.
-    const bool is_last = !workload_.erratic || reply.release().remaining_count() == 0;
+    const bool may_remain = workload_.erratic || request.released->joined;
+    const bool is_last = !may_remain || reply.release().remaining_count() == 0;
     if (in_time && is_last) checker_.OnReleased(*request.released);
   }
 }
@@ -372,6 +373,7 @@ void Client::OnGrant(const Request& request, const Terms& acquire, const Key& ke
              .asked_at = request.sent_at,
              .work_until = world_.now() + world_.Between(0, workload_.longest_work),
              .validity = std::nullopt});
+    hold->joined = grant.hold_count() > 1 && !checker_.strict();
   }
   // As in the libraries, a re-entry that was in flight shares the loss of its hold.
   if (lost_.contains(hold->hold_id)) {

@@ -377,7 +377,12 @@ void SessionClient::Move(Nanos away, Nanos unnoticed) {
 }
 
 void SessionClient::MoveAfterAbandonedAttempt(Nanos late) {
-  abandon_next_ = late;
+  // A young stream does not reset the backoff. Two backoffs can then outlast a progress heartbeat,
+  // which is more than a strict scenario may inflict.
+  const bool is_young = Current() == nullptr || world_.now() - Current()->opened_at < kSecond;
+  const bool feeds = std::ranges::any_of(
+      holds(), [](const Hold& hold) { return hold.feed > absl::ZeroDuration(); });
+  if (!checker_.strict() || !is_young || !feeds) abandon_next_ = late;
   Move(0);
 }
 
