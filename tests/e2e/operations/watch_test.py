@@ -257,7 +257,8 @@ def test_a_release_by_another_program_is_not_told_but_the_next_grant_tells_the_l
     with UnaryClient(redis_daemon.address) as client:
         client.acquire("k", lease=2)
         redis_server.client.delete("holdfast:default:k")
-        client.acquire("k", lease=2, wait=10)  # a deleted lock stays taken until its lease ends
+        assert redis_server.client.hdel("holdfast:#state", "=holdfast:default:k")  # else the key stays taken
+        client.acquire("k", lease=2)
         until(lambda: len(watcher.events) >= 3, TIMEOUT, "three are heard")
         assert watcher.heard()[:3] == ["granted k", "lost k LEASE_EXPIRED", "granted k"]
     watcher.close()
