@@ -54,6 +54,7 @@ struct KeyEntry {
   // When a waiter tries a pinned key again. It doubles until the key has a new owner.
   absl::Duration pinned_retry = {};
 
+  bool cached = false;              // kept only for `moments`
   bool subscribed = false;          // the engine has waiters for the key
   bool watched = false;             // the service reports changes of the record
   bool tracked = false;             // a client watches the key, so expiries must be reported
@@ -64,8 +65,6 @@ struct KeyEntry {
 
   // When to drop expired holds, or to forget the entry.
   BootTime alarm = BootTime::Infinite();
-
-  bool cached = false;  // kept only for `moments`
 
   bool idle() const { return running.empty() && waiting.empty(); }
 };
