@@ -11,9 +11,9 @@
 #include <vector>
 
 #include "src/store/redis/failover/recovery_driver.h"
-#include "src/store/redis/net/sentinels.h"
 #include "src/store/redis/node/node.h"
 #include "src/store/redis/requests/redis_directory.h"
+#include "src/store/redis/sentinel/sentinels.h"
 #include "src/store/store.h"
 
 namespace holdfast::redis {

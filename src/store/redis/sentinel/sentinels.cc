@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "src/store/redis/net/sentinels.h"
+#include "src/store/redis/sentinel/sentinels.h"
 
 #include <utility>
 
