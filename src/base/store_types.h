@@ -208,6 +208,9 @@ struct ReleaseOp {
   // kOne: an earlier copy may have been applied. If the hold has forgotten ops, the store cannot
   // tell, and changes nothing. At worst a count then stays until the lease ends.
   bool repeated = false;
+  // kAll: its client is only absent, and may have moved to another daemon. A server that may have
+  // been replaced would not show that, so it treats the hold as one that has just expired.
+  bool timed_out = false;
 };
 
 // Changes a key's wait queue. If the key is free, it goes to the next entry. The response is

@@ -9,7 +9,7 @@ if(NOT lua_FOUND)
 endif()
 
 # tests/sim uses these too.
-set(shared keyspace.cc process.cc scripts.cc servers.cc)
+set(shared keyspace.cc process.cc scripts.cc sentinel_group.cc servers.cc)
 holdfast_unity_sources(units simulated_redis ${shared})
 add_library(simulated_redis STATIC EXCLUDE_FROM_ALL ${units})
 target_link_libraries(simulated_redis PUBLIC holdfast_store_redis PRIVATE PkgConfig::lua holdfast_options)

@@ -67,7 +67,7 @@ Daemon::Daemon(World* world, Servers* servers, Checker* checker, Options options
     : world_(*world),
       checker_(*checker),
       options_(std::move(options)),
-      process_(world, options_.name, std::bind_front(&Servers::Accept, servers),
+      process_(world, options_.name, std::bind_front(&Servers::Accept, servers, options_.name),
                [this] { store_->Flush(); }) {
   world_.Note("* ", options_.name, " starts");
   RedisStoreOptions store;
@@ -116,7 +116,7 @@ void Daemon::Acquire() {
     op.mode = Mode::kPermit;
     op.limit = kPermits;
   }
-  op.lease = options_.max_lease;
+  op.lease = options_.max_lease / (options_.short_leases && world_.Chance(50) ? 4 : 1);
   Submit(std::move(op));
 }
 
@@ -189,7 +189,7 @@ void Daemon::OnStoreReply(StoreReply reply) {
   if (const auto* renewed = std::get_if<Renewed>(&reply.result)) {
     hold.lock->valid_until =
         std::max(hold.lock->valid_until, sent + renewed->lease_remaining - kValidityMargin);
-    hold.renew_at = sent + options_.max_lease / 3;
+    hold.renew_at = sent + hold.lock->acquire.lease / 3;
     if (hold.restored == losses) hold.losses = losses;
   } else if (granted != nullptr) {
     hold.restored = losses;

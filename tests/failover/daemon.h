@@ -49,6 +49,7 @@ class Daemon final : private StoreListener {
     size_t acquire_interval_ms = 0;  // at most
     size_t sessionless_percent = 0;
     size_t semaphore_percent = 0;
+    bool short_leases = false;  // besides the longest
   };
 
   Daemon(World* world, Servers* servers, Checker* checker, Options options);

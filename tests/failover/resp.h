@@ -69,4 +69,10 @@ inline std::vector<Args> ParseCommands(absl::string_view wire) {
   return commands;
 }
 
+inline std::string Wire(const Value& value) {
+  std::string wire;
+  AppendWire(value, &wire);
+  return wire;
+}
+
 }  // namespace holdfast::failover

@@ -21,6 +21,7 @@ class Scenario {
   Scenario(World* world, Topology topology)
       : world_(*world),
         in_cluster_(topology == Topology::kCluster),
+        has_sentinels_(topology == Topology::kSentinel),
         servers_(world, topology, 1 + world_.Below(2)),
         checker_(world) {}
 
@@ -48,6 +49,7 @@ class Scenario {
   void CrashTwice();
   void Failover();
   void Failback();
+  void CutZone();
   void Restart();
   void Flush();
   void Evict();
@@ -69,6 +71,7 @@ class Scenario {
 
   World& world_;
   const bool in_cluster_;
+  const bool has_sentinels_;
   Servers servers_;
   Checker checker_;
   const size_t acked_replicas_ = world_.Chance(10) ? 1 : 0;
@@ -109,6 +112,7 @@ void Scenario::InjectFault() {
       {"second failover", 6, &Scenario::CrashTwice},
       {"failover", 5, &Scenario::Failover},
       {"failback", 6, &Scenario::Failback},
+      {"cut zone", has_sentinels_ ? 16U : 0U, &Scenario::CutZone},
       {"restart", 3, &Scenario::Restart},
       {"flush", 1, &Scenario::Flush},
       {"eviction", 6, &Scenario::Evict},
@@ -221,6 +225,27 @@ void Scenario::Failback() {
   world_.Run(away);
   const bool eligible = former.running && (!in_cluster_ || former.follows != nullptr);
   if (eligible && &former != &servers_.PrimaryOf(shard)) servers_.Promote(former);
+}
+
+// The primary lives on after it has been replaced.
+void Scenario::CutZone() {
+  Server& successor = *world_.Pick(servers_.OthersOf(0));
+  if (!successor.linked || successor.follows != &servers_.PrimaryOf(0)) return;
+  // The successor does not know this daemon, which starts while the primary is still confirmed.
+  if (world_.Chance(30)) {
+    servers_.Lag(successor, kMaxLease);
+    StartDaemon();
+    world_.Run(world_.Millis(0, 5000));
+  }
+  servers_.Cut(successor);
+  world_.Run(world_.Millis(0, world_.Chance(70) ? 300 : 4000));
+  servers_.Promote(successor);
+  for (size_t i = 1 + world_.Below(4); i > 0; --i) {
+    world_.Run(world_.Millis(0, 5000));
+    if (world_.Chance(25)) world_.Chance(50) ? StartDaemon() : StopDaemon();
+    if (world_.Chance(25)) world_.Chance(50) ? PauseDaemon() : BreakConnections();
+  }
+  servers_.Join();
 }
 
 void Scenario::Restart() {
@@ -365,7 +390,8 @@ void Scenario::StartDaemon() {
                                                .acked_replicas = acked_replicas_,
                                                .acquire_interval_ms = seldom ? 3000U : 200U,
                                                .sessionless_percent = sessionless_percent_,
-                                               .semaphore_percent = semaphore_percent_}));
+                                               .semaphore_percent = semaphore_percent_,
+                                               .short_leases = has_sentinels_}));
 }
 
 void Scenario::StopDaemon() {

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/str_join.h"
 #include "src/store/redis/protocol/hash_slot.h"
 #include "tests/failover/scripts.h"
 
@@ -12,14 +13,7 @@ namespace holdfast::failover {
 namespace {
 
 constexpr char kMovingHost[] = "10.0.1.1";
-constexpr char kSentinelHost[] = "10.0.2.1";
 constexpr size_t kClusterShards = 3;
-
-std::string Wire(const Value& value) {
-  std::string wire;
-  AppendWire(value, &wire);
-  return wire;
-}
 
 }  // namespace
 
@@ -37,6 +31,10 @@ Servers::Servers(World* world, Topology topology, size_t replicas)
     Restart(server, {});
     server.started = world_.Now() - absl::Hours(1);
   }
+  if (topology != Topology::kSentinel) return;
+  std::vector<std::string> hosts;
+  for (const Server& server : servers_) hosts.push_back(server.host);
+  sentinels_.emplace(world, std::move(hosts), std::bind_front(&Servers::Reaches, this));
 }
 
 std::string Servers::NewId() { return absl::StrFormat("%016x", world_.Random()); }
@@ -44,7 +42,9 @@ std::string Servers::NewId() { return absl::StrFormat("%016x", world_.Random());
 std::string Servers::Url() const {
   if (topology_ == Topology::kAddress) return absl::StrCat("redis://", kMovingHost);
   if (topology_ == Topology::kCluster) return "redis+cluster://10.0.0.1,10.0.0.2,10.0.0.3";
-  return absl::StrCat("redis+sentinel://", kSentinelHost, "/locks");
+  const auto& hosts = SentinelGroup::kHosts;
+  return absl::StrCat("redis+sentinel://",
+                      world_.Chance(30) ? world_.Pick(hosts) : absl::StrJoin(hosts, ","), "/locks");
 }
 
 // ---- Processes and replication
@@ -97,7 +97,7 @@ void Servers::Restart(Server& server, Keyspace data) {
 void Servers::Promote(Server& server) {
   Server& former = *std::exchange(primaries_[server.shard], &server);
   world_.Note("* ", server.host, " replaces ", former.host);
-  CloseClients(former);
+  if (zones_.empty()) CloseClients(former);
   ++epoch_;
   // A former primary that was never made a replica continues as it was.
   if (std::exchange(server.follows, nullptr) != nullptr) {
@@ -109,15 +109,44 @@ void Servers::Promote(Server& server) {
   for (Server* other : OthersOf(server.shard)) {
     world_.After(world_.Millis(1, other == &former ? 4000 : 1500), [=, this] { Follow(*other); });
   }
-  const std::string message = absl::StrCat("locks ", former.host, " 6379 ", server.host, " 6379");
-  for (const std::shared_ptr<Peer>& peer : sentinel_subscribers_) {
-    peer->Send(Wire(Array({Text("message"), Text("+switch-master"), Text(message)})));
+  if (sentinels_.has_value()) sentinels_->OnPromoted(server.host, epoch_);
+}
+
+void Servers::Cut(const Server& successor) {
+  world_.Note("* ", PrimaryOf(0).host, " is cut off from ", successor.host);
+  for (const Server& server : servers_) zones_[server.host] = world_.Chance(50) ? kOld : kNew;
+  zones_[PrimaryOf(0).host] = kOld;
+  zones_[successor.host] = kNew;
+  // With the majority on the old side, only SENTINEL FAILOVER promotes.
+  const bool forced = world_.Chance(20);
+  for (const char* host : SentinelGroup::kHosts) zones_[host] = forced ? kOld : kNew;
+  zones_[world_.Pick(SentinelGroup::kHosts)] = forced ? kNew : kOld;
+}
+
+void Servers::Join() {
+  world_.Note("* the cut heals");
+  zones_.clear();
+  for (const std::shared_ptr<Peer>& peer : std::exchange(cut_peers_, {})) peer->Close();
+  for (Server* server : OthersOf(0)) {
+    if (server->follows == nullptr) CloseClients(*server);
+    Follow(*server);
+    Copy(*server);
   }
+}
+
+bool Servers::Reaches(const std::string& from, const std::string& host) {
+  if (zones_.empty()) return true;
+  if (!zones_.contains(from)) {
+    zones_[from] = world_.Chance(20) ? kOld | kNew : world_.Chance(50) ? kOld : kNew;
+    world_.Note("* ", from, " is in zone ", zones_[from]);
+  }
+  return (zones_[from] & zones_.at(host)) != 0;
 }
 
 void Servers::Follow(Server& server) {
   Server* const primary = primaries_[server.shard];
   if (&server == primary || !server.running || (server.follows == primary && server.linked)) return;
+  if (!Reaches(server.host, primary->host)) return;
   server.follows = primary;
   server.linked = false;
   server.migrating.clear();
@@ -129,7 +158,7 @@ void Servers::Follow(Server& server) {
 void Servers::Copy(Server& replica) {
   const Server* const primary = replica.follows;
   if (primary == nullptr || !primary->running || primary->follows != nullptr || !replica.running ||
-      world_.Now() < replica.lags_until) {
+      world_.Now() < replica.lags_until || !Reaches(replica.host, primary->host)) {
     return;
   }
   replica.linked = true;
@@ -167,19 +196,24 @@ void Servers::OnWrite(Server& server) {
 
 // ---- Commands
 
-void Servers::Accept(const std::string& host, const std::shared_ptr<Peer>& peer) {
-  if (host == kSentinelHost) {
-    sentinel_clients_.push_back(peer);
-    peer->on_commands = [this, index = sentinel_clients_.size() - 1](const auto& commands) {
-      const std::shared_ptr<Peer>& client = sentinel_clients_[index];
-      for (const Args& args : commands) client->Send(Wire(RunOnSentinel(client, args)));
-    };
-    return;
-  }
+void Servers::Accept(const std::string& from, const std::string& host,
+                     const std::shared_ptr<Peer>& peer) {
+  if (!Reaches(from, host)) return;
+  if (sentinels_.has_value()) sentinels_->Accept(from, host, peer);
+  if (peer->on_commands == nullptr) AcceptAtServer(host, peer);
+  if (peer->on_commands == nullptr) return;
+  // A connection across the cut is silent, and breaks when the cut heals.
+  peer->on_commands = [=, this, weak = std::weak_ptr(peer),
+                       serve = peer->on_commands](std::vector<Args> commands) {
+    Reaches(from, host) ? serve(std::move(commands)) : cut_peers_.push_back(weak.lock());
+  };
+}
+
+void Servers::AcceptAtServer(const std::string& host, const std::shared_ptr<Peer>& peer) {
   Server& server =
       host == kMovingHost ? *primaries_[0] : *std::ranges::find(servers_, host, &Server::host);
   const bool replaced = server.follows == nullptr && &server != primaries_[server.shard];
-  if (!server.running || replaced) return;
+  if (!server.running || (replaced && zones_.empty())) return;
   const int64_t id = ++server.last_client_id;
   server.clients[id] = {peer};
   peer->on_commands = [this, &server, id](std::vector<Args> commands) {
@@ -223,6 +257,7 @@ Value Servers::Run(Server& server, int64_t client_id, const Args& args) {
   }
   if (command == "WAIT") {  // as if the replicas that do not lag were instantaneous
     const std::vector<Server*> replicas = ReplicasOf(server);
+    if (args[1] == "255") ++server.offset;  // the request for their offsets
     for (Server* replica : replicas) Copy(*replica);
     return Integer(std::ranges::count(replicas, server.offset, &Server::offset));
   }
@@ -287,16 +322,6 @@ Value Servers::RunInScript(Server& server, const Args& args) {
   if (command == "PUBSUB") return Array({Text(args[2]), Integer(0)});
   world_.Fail("the simulated server lacks the command " + command);
   return Error("ERR unknown command");
-}
-
-Value Servers::RunOnSentinel(const std::shared_ptr<Peer>& peer, const Args& args) {
-  if (args[0] == "PING") return Status("PONG");
-  if (args[0] == "SUBSCRIBE") {
-    sentinel_subscribers_.push_back(peer);
-    return Array({Text("subscribe"), Text(args[1]), Integer(1)});
-  }
-  if (args[1] == "MASTER") return Array({Text("config-epoch"), Text(absl::StrCat(epoch_))});
-  return Array({Text(primaries_[0]->host), Text("6379")});
 }
 
 Value Servers::Redirect(Server& server, bool asking, const Args& keys) {

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Simulated Redis 7 servers: shards of a primary and its replicas, behind a moving address, a
-// sentinel, or the slot map of a cluster.
+// Simulated Redis 7 servers: shards of a primary and its replicas, behind a moving address,
+// sentinels, or the slot map of a cluster.
 //
 // Replication is asynchronous and keeps the order of writes: a replica copies its primary's
 // keyspace a moment after each write, unless it lags. A replaced primary accepts no connection
-// until it is a replica or the primary again, because no protocol survives split-brain.
+// until it is a replica or the primary again, except during a Cut().
 #pragma once
 
 #include <deque>
@@ -17,6 +17,7 @@
 
 #include "tests/failover/keyspace.h"
 #include "tests/failover/process.h"
+#include "tests/failover/sentinel_group.h"
 
 namespace holdfast::failover {
 
@@ -67,7 +68,7 @@ class Servers {
   Servers(World* world, Topology topology, size_t replicas);
 
   std::string Url() const;
-  void Accept(const std::string& host, const std::shared_ptr<Peer>& peer);
+  void Accept(const std::string& from, const std::string& host, const std::shared_ptr<Peer>& peer);
 
   size_t shards() const { return primaries_.size(); }
   Server& PrimaryOf(size_t shard) { return *primaries_[shard]; }
@@ -81,6 +82,10 @@ class Servers {
   void Restart(Server& server, Keyspace data);
   // The others of its shard follow it after a while.
   void Promote(Server& server);
+  // With Sentinel: puts the primary and this replica in two zones, until Join(). Every other
+  // server, sentinel and daemon is in either, and some daemons reach both.
+  void Cut(const Server& successor);
+  void Join();
   void Lag(Server& replica, absl::Duration span);
   // The primary loses about half of the keys that have an expiry, except in the `spared` slots.
   // Outside a cluster it may lose any key, as with an allkeys policy.
@@ -88,7 +93,12 @@ class Servers {
   void OnWrite(Server& server);
 
  private:
+  static constexpr unsigned kOld = 1;
+  static constexpr unsigned kNew = 2;
+
   std::string NewId();
+  bool Reaches(const std::string& from, const std::string& host);
+  void AcceptAtServer(const std::string& host, const std::shared_ptr<Peer>& peer);
   void Follow(Server& server);
   void Copy(Server& replica);
   void CloseClients(Server& server);
@@ -98,7 +108,6 @@ class Servers {
   Value Run(Server& server, int64_t client_id, const Args& args);
   Value Eval(Server& server, bool asking, const Args& args);
   Value RunInScript(Server& server, const Args& args);
-  Value RunOnSentinel(const std::shared_ptr<Peer>& peer, const Args& args);
   // The error of a cluster's node that cannot serve these keys, or nil.
   Value Redirect(Server& server, bool asking, const Args& keys);
   std::string Info(Server& server, const std::string& section);
@@ -108,10 +117,11 @@ class Servers {
   World& world_;
   const Topology topology_;
   std::deque<Server> servers_;
-  std::vector<Server*> primaries_;  // by shard
-  std::vector<size_t> owners_;      // by slot: the shard
-  std::vector<std::shared_ptr<Peer>> sentinel_clients_;
-  std::vector<std::shared_ptr<Peer>> sentinel_subscribers_;
+  std::vector<Server*> primaries_;         // by shard
+  std::vector<size_t> owners_;             // by slot: the shard
+  std::map<std::string, unsigned> zones_;  // by host or daemon; empty: there is no cut
+  std::vector<std::shared_ptr<Peer>> cut_peers_;
+  std::optional<SentinelGroup> sentinels_;
   int64_t epoch_ = 1;
 };
 

@@ -5,8 +5,8 @@
 //  * healthy: no faults, and very different leases in one session;
 //  * maintenance: one short fault at a time, which must cost no lock;
 //  * chaos: overlapping faults of any length, which may cost locks but never safety.
-// RunRedisMoves has the last profile on the real Redis store, which also evicts keys and steps its
-// clock.
+// RunRedisMoves has the last profile on the real Redis store, which also evicts keys, steps its
+// clock, and keeps a replaced primary.
 #include "tests/sim/policy.h"
 #include "tests/sim/redis_backend.h"
 #include "tests/sim/scenario.h"
@@ -36,6 +36,7 @@ class Moves {
   void InjectLongFault(SessionClient& client, size_t address);
   void BreakDuringFailover(SessionClient& client);
   void StepRedisClock();
+  void CutRedisZone();
   void InjectRedisFault();
 
   Scenario& s_;
@@ -44,6 +45,7 @@ class Moves {
   const bool on_redis_;
   const bool is_healthy_;
   const bool is_chaos_;
+  const bool cuts_zone_ = on_redis_ && s_.seed % 3 == 1;
   RedisBackend* redis_ = nullptr;
 };
 
@@ -62,7 +64,7 @@ SessionStyle Moves::DrawStyle(Kind kind) {
 
 void Moves::SetUp() {
   Workload& workload = s_.workload;
-  workload.longest_work = is_healthy_ ? 2 * kWorkTime : 3 * kSecond;
+  workload.longest_work = is_healthy_ ? 2 * kWorkTime : cuts_zone_ ? kWorkTime : 3 * kSecond;
   if (is_healthy_) {
     workload.leases = {absl::Milliseconds(200), absl::Seconds(5)};
   } else if (is_chaos_) {
@@ -88,8 +90,12 @@ void Moves::SetUp() {
   s_.options.tiny_window = workload.burst == 1;
   if (on_redis_) {
     using failover::Topology;
+    // Daemons then stay on the replaced primary for longer than a session's ttl.
+    if (cuts_zone_) options.max_lease *= 2;
     const auto topology =
-        world_.OneOf<Topology>({Topology::kAddress, Topology::kSentinel, Topology::kCluster});
+        cuts_zone_
+            ? Topology::kSentinel
+            : world_.OneOf<Topology>({Topology::kAddress, Topology::kSentinel, Topology::kCluster});
     auto backend =
         std::make_unique<RedisBackend>(&world_, &s_.checker, topology, options.max_lease);
     redis_ = backend.get();
@@ -101,7 +107,7 @@ void Moves::SetUp() {
   } else {
     s_.UseTable(TableServer::Kind::kReplicated);
   }
-  s_.StartDaemons(world_.Between(1, 3));
+  s_.StartDaemons(world_.Between(cuts_zone_ ? 3 : 1, 3));
   s_.AddSessionClient(DrawStyle(kind_));
   const bool mixed = kind_ == Kind::kDetachable && world_.Chance(0.5);
   s_.AddSessionClient(DrawStyle(mixed ? Kind::kWithGrace : kind_));
@@ -191,6 +197,18 @@ void Moves::StepRedisClock() {
   s_.RunFor(ToNanos(s_.options.engine.max_lease));
 }
 
+// Clients move between the zones.
+void Moves::CutRedisZone() {
+  s_.checker.Count("cut zones");
+  s_.checker.OnDataLost();
+  redis_->CutZone(world_.Millis(3000, 11'000));
+  s_.RunFor(world_.Millis(0, 800));
+  for (const auto& client : s_.session_clients) {
+    if (world_.Chance(0.6)) client->Move(world_.Millis(0, 100));
+  }
+  s_.RunFor(3 * kSecond);
+}
+
 void Moves::InjectRedisFault() {
   if (world_.Chance(0.7)) return redis_->LagReplicas(world_.Millis(0, 2000));
   s_.checker.Count("evictions");
@@ -202,6 +220,7 @@ void Moves::Run() {
   SetUp();
   // Otherwise the first fault mostly starts a full grace period, before anything is held.
   if (on_redis_) world_.Chance(0.3) ? StepRedisClock() : s_.RunFor(2 * kSecond);
+  if (cuts_zone_) CutRedisZone();
   const Nanos end = world_.now() + kWorkTime;
   while (world_.now() < end && s_.ok()) {
     s_.RunFor(is_chaos_ ? world_.Millis(0, 500) : world_.Millis(700, 1000));

@@ -18,8 +18,8 @@ class RedisBackend::Client final : public failover::Process, private Socket {
   Client(RedisBackend* backend, const std::string& name, sim::Process* process, Link* link)
       : failover::Process(
             &backend->redis_world_, name,
-            [backend, link](const std::string& host, const auto& peer) {
-              if (link->refuses_for() == 0) backend->servers_.Accept(host, peer);
+            [backend, link, name](const std::string& host, const auto& peer) {
+              if (link->refuses_for() == 0) backend->servers_.Accept(name, host, peer);
             },
             [] {}),
         Socket(link),
@@ -55,7 +55,20 @@ std::unique_ptr<Store> RedisBackend::Connect(const std::string& daemon, Process*
   return MakeRedisStore(std::move(options), clients_.back()->loop()).value();
 }
 
+void RedisBackend::CutZone(Nanos time) {
+  failover::Server& successor = *world_.OneOf(servers_.OthersOf(0));
+  world_.Note("the primary's zone is cut off for ms ", time / kMillisecond);
+  is_cut_ = true;
+  servers_.Cut(successor);
+  servers_.Promote(successor);
+  world_.After(time, [this] {
+    is_cut_ = false;
+    servers_.Join();
+  });
+}
+
 void RedisBackend::LoseData() {
+  if (is_cut_) return;
   const size_t shard = redis_world_.Below(servers_.shards());
   failover::Server& primary = servers_.PrimaryOf(shard);
   std::vector<failover::Server*> replicas = servers_.OthersOf(shard);

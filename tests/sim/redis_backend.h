@@ -24,6 +24,8 @@ class RedisBackend final : public Backend {
 
   std::unique_ptr<Store> Connect(const std::string& daemon, Process* process, Link* link) override;
   void LoseData() override;
+  // With Sentinel, before any other fault of a server: the primary is replaced, and lives on.
+  void CutZone(Nanos time);
   void LagReplicas(Nanos time);
   // As Servers::Evict, on each shard.
   void Evict();
@@ -56,6 +58,7 @@ class RedisBackend final : public Backend {
   RedisWorld redis_world_;
   failover::Servers servers_;
   std::vector<std::unique_ptr<Client>> clients_;
+  bool is_cut_ = false;
 };
 
 }  // namespace holdfast::sim

@@ -137,9 +137,9 @@ void KeyRequests::AddForgottenUndo(Key& key, const KeyRequest& undo, LocalId hol
   request.drop_at = undo.drop_at;
 }
 
-void KeyRequests::AddCleanup(Key& key, HoldRef ref) {
+void KeyRequests::AddCleanup(Key& key, HoldRef ref, Cleanup cleanup) {
   KeyRequest& request = *Insert(key, BehindEarlierReleases(key.mutable_requests().list, ref.owner));
-  request.what = Cleanup{};
+  request.what = cleanup;
   request.ref = std::move(ref);
 
   request.op_id = env_.NewOpId();

@@ -41,7 +41,7 @@ class KeyRequests {
   // for a sessionless lock.
   void AddRelease(Key& key, const Hold* hold, HoldRef&& ref, ReleaseOne&& release,
                   SharedText&& op_id);
-  void AddCleanup(Key& key, HoldRef ref);
+  void AddCleanup(Key& key, HoldRef ref, Cleanup cleanup = {});
   // Reverts the grant of `op_id`, if there was one, before any request that has not been sent.
   // `hold` is the record that counts the grant, or null.
   void AddUndo(Key& key, HoldRef ref, SharedText op_id, const Hold* hold, bool granted);

@@ -169,7 +169,7 @@ void LossReports::OnChecked(const ForLossProof& asked, const StoreReply& reply) 
   if (stored != nullptr && (pending->unreceived || stored->owner_count > stored->hold_count))
     ctx_.publisher.PublishReplaced(pending->event, pending->mode);
   Key& key = ctx_.keys.FindOrAdd(hold.name);
-  ctx_.requests.AddCleanup(key, std::move(hold));
+  ctx_.requests.AddCleanup(key, std::move(hold), {.timed_out = true});
 }
 
 void LossReports::OnCleanup(const KeyRequest& request, const StoreReply& reply) {

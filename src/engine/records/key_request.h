@@ -47,7 +47,9 @@ struct ReleaseOne {
 };
 
 // The release of a whole hold that no client asked for, as at the end of a session.
-struct Cleanup {};
+struct Cleanup {
+  bool timed_out = false;  // as in ReleaseOp
+};
 
 // Reverts an acquire whose grant is not wanted, as if it had never been granted.
 struct UndoGrant {

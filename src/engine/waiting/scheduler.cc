@@ -85,6 +85,9 @@ void FillRelease(const KeyRequest& request, uint64_t epoch, ReleaseOp& release) 
   release.kind = KindOf(request);
   release.op_id = request.op_id;
   release.repeated = request.maybe_applied && request.hold == 0;
+  if (const auto* cleanup = std::get_if<Cleanup>(&request.what)) {
+    release.timed_out = cleanup->timed_out;
+  }
 }
 
 }  // namespace

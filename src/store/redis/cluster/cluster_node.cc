@@ -427,6 +427,7 @@ void ClusterNode::OnSentAlone(StoreRequest request, bool asked, BootTime sent,
   if (std::holds_alternative<HoldGone>(result) && std::holds_alternative<RenewOp>(request.op))
     result = StoreFailure{StoreFailureKind::kRefused, false, kMoves};
   NoteChange(request, sent, result);
+  node_.LimitPromise(sent, &result);
   responder_.Respond(request.id, std::move(result));
 }
 

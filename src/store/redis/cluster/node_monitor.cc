@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/store/redis/cluster/node_monitor.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/match.h"
@@ -15,6 +16,7 @@ namespace {
 
 constexpr absl::Duration kTickInterval = absl::Seconds(1);
 constexpr int kTicksPerRecord = 10;
+constexpr absl::Duration kOverduePing = absl::Milliseconds(500);
 
 // From a line of INFO commandstats, such as "cmdstat_migrate:calls=3,usec=...".
 uint64_t CallsOf(absl::string_view command, absl::string_view statistics) {
@@ -67,6 +69,10 @@ void NodeMonitor::OnTick() {
     if (reply == nullptr || IsError(reply)) return;
     ServerInfo server;
     ParseInfo(TextOf(reply), &server);
+    replicas_ = std::max(replicas_, server.replicas.size());
+    misses_replica_ =
+        server.connected_replicas < replicas_ ||
+        std::ranges::any_of(server.replicas, [](const auto& one) { return one.lag > 1; });
     if (!state_.history.IsSame(server)) connection_.Break("the server has become a replica");
   });
   const int slot = cluster_.topology().FirstSlotOf(state_);
@@ -230,13 +236,31 @@ void NodeMonitor::OnStatistics(absl::string_view statistics, BootTime asked_at) 
   const bool unchanged = !std::exchange(connection_is_new_, false) &&
                          state_.activity.migrations.empty() && activity.setslot_calls.has_value() &&
                          activity.setslot_calls == state_.activity.setslot_calls;
-  if (unchanged) return EndPoll(std::move(activity));
+  const bool in_doubt = misses_replica_ || !node_.server_clock().confirmed().is_infinite();
+  if (unchanged && !in_doubt) return EndPoll(std::move(activity));
   connection_.Call({"CLUSTER", "NODES"}, [this, activity](const redisReply* reply) mutable {
     if (!HasResponded("CLUSTER NODES", reply)) return;
     if (!IsError(reply)) activity.migrations = ParseMigrations(TextOf(reply));
+    OnContacts(IsError(reply) ? Contacts() : ParseContacts(TextOf(reply)), activity.asked_at);
     EndPoll(std::move(activity));
   });
   connection_.Flush();
+}
+
+// A node pings a peer at most half a cluster-node-timeout after their last contact, and stops
+// serving a whole one after that ping. So its replica can be promoted before it stops, but not
+// before it pings.
+void NodeMonitor::OnContacts(const Contacts& contacts, BootTime asked_at) {
+  replicas_ = contacts.replicas;
+  ServerClock& server_clock = node_.server_clock();
+  const int64_t now_ms = server_clock.Now().value_or(0);
+  const absl::Duration silence =
+      absl::Milliseconds(now_ms - contacts.unanswered_since.value_or(now_ms));
+  if (silence < kOverduePing) return server_clock.set_confirmed(BootTime::Infinite());
+  if (!server_clock.confirmed().is_infinite()) return;
+  node_.log()(LogLevel::kWarn,
+              "the server has lost contact with most other primaries, and may be replaced");
+  server_clock.set_confirmed(asked_at - silence);
 }
 
 void NodeMonitor::EndPoll(SlotActivity activity) {

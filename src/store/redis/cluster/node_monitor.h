@@ -5,7 +5,8 @@
 //  * the server's role;
 //  * the node's record, in which daemons note for each other since when the server has lost no data
 //    (meet.lua);
-//  * the SlotActivity: migrations, flushes and slot assignments.
+//  * the SlotActivity: migrations, flushes and slot assignments;
+//  * while a replica is silent, whether the server still reaches the other primaries.
 //
 // Everything happens on the loop's thread.
 #pragma once
@@ -65,13 +66,14 @@ class NodeMonitor {
                                            bool lacks_grant = false) const;
   void CallMeet(const std::vector<std::string>& arguments,
                 std::function<void(const redisReply&)> on_reply);
-  // With a null `then`, errors are ignored.
   // So that an idle daemon knows the clock from before a step too.
   void ObserveClock(const redisReply* reply, BootTime sent);
+  // With a null `then`, errors are ignored.
   void OnRecord(const redisReply& reply, const Then& then);
   bool HasResponded(absl::string_view command, const redisReply* reply);
   void BeginPoll();
   void OnStatistics(absl::string_view statistics, BootTime asked_at);
+  void OnContacts(const Contacts& contacts, BootTime asked_at);
   void EndPoll(SlotActivity activity);
 
   NodeState& state_;
@@ -88,6 +90,8 @@ class NodeMonitor {
   absl::Duration max_lease_;  // the greatest among the daemons, as the record last showed it
   absl::Duration reported_max_lease_;
 
+  size_t replicas_ = 0;
+  bool misses_replica_ = false;
   bool connection_is_new_ = true;
   bool polling_ = false;
   bool poll_again_ = false;

@@ -80,6 +80,29 @@ std::vector<Migration> ParseMigrations(absl::string_view nodes) {
   return migrations;
 }
 
+Contacts ParseContacts(absl::string_view nodes) {
+  enum Column : size_t { kId, kAddress, kFlags, kPrimary, kPingSent, kFirstSlots = 8 };
+  absl::string_view own_id;
+  std::vector<absl::string_view> followed;
+  std::vector<int64_t> pings;
+  size_t voters = 0;
+  for (const absl::string_view line : absl::StrSplit(nodes, '\n')) {
+    const std::vector<absl::string_view> words =
+        absl::StrSplit(line, absl::MaxSplits(' ', kFirstSlots));
+    if (words.size() < kFirstSlots) continue;
+    followed.push_back(words[kPrimary]);
+    const bool is_own = absl::StrContains(words[kFlags], "myself");
+    if (is_own) own_id = words[kId];
+    if (words.size() == kFirstSlots) continue;  // only primaries with slots vote
+    ++voters;
+    int64_t sent = 0;
+    if (!is_own && absl::SimpleAtoi(words[kPingSent], &sent) && sent > 0) pings.push_back(sent);
+  }
+  std::ranges::sort(pings);
+  return {static_cast<size_t>(std::ranges::count(followed, own_id)),
+          pings.size() > voters / 2 ? std::optional(pings[voters / 2]) : std::nullopt};
+}
+
 bool ParseSlotMap(const redisReply& reply, const RedisAddress& asked, SlotMap* map) {
   if (reply.type != REDIS_REPLY_ARRAY) return false;
   for (size_t i = 0; i < reply.elements; ++i) {

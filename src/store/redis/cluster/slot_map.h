@@ -4,6 +4,7 @@
 // redirections. It does no I/O.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -46,6 +47,14 @@ struct Migration {
 };
 // The open slots of the node that sent this response to CLUSTER NODES.
 std::vector<Migration> ParseMigrations(absl::string_view nodes);
+
+// What the same response says about the chance that the node is being replaced.
+struct Contacts {
+  size_t replicas = 0;  // its own, dead or alive
+  // Since when a majority of the primaries has left its pings unanswered, in ms since 1970.
+  std::optional<int64_t> unanswered_since;
+};
+Contacts ParseContacts(absl::string_view nodes);
 
 // Why a cluster's node did not run a call.
 struct SlotTrouble {

@@ -239,10 +239,27 @@ SentinelFacts CollectSentinel(const RedisUrl& sentinel, const ProbeTimer& timer,
   *primary = {found->elements[0].text, static_cast<int>(NumberIn(found->elements[1].text))};
   facts.primary = AddressText(sentinel.At(*primary));
   facts.quorum = connection->Call({"SENTINEL", "CKQUORUM", name}).status();
-  if (const auto state = connection->Call({"SENTINEL", "MASTER", name}); state.ok()) {
-    Fields fields;
-    AddPairs(*state, &fields);
-    facts.sentinels = fields.Number("num-other-sentinels") + 1;
+  const auto ask = [&](const std::vector<std::string>& command) {
+    const auto reply = connection->Call(command);
+    if (absl::IsPermissionDenied(reply.status()) || absl::IsFailedPrecondition(reply.status())) {
+      facts.denial = absl::StrCat("SENTINEL ", command[1], ": ", reply.status().message());
+    }
+    return reply.value_or(ProbeReply());
+  };
+  Fields state;
+  AddPairs(ask({"SENTINEL", "MASTER", name}), &state);
+  if (!state.values.empty()) facts.sentinels = state.Number("num-other-sentinels") + 1;
+  if (!sentinel.confirm_primary) return facts;
+  ask({"SENTINEL", "MYID"});
+  for (const char* list : {"SENTINELS", "REPLICAS"}) {
+    const ProbeReply members = ask({"SENTINEL", list, name});
+    for (const ProbeReply& member : members.elements) {
+      Fields fields;
+      AddPairs(member, &fields);
+      if (absl::StrContains(fields.Text("flags"), "s_down")) {
+        facts.down.push_back(absl::StrCat(fields.Text("ip"), ":", fields.Text("port")));
+      }
+    }
   }
   return facts;
 }

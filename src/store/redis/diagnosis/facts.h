@@ -25,7 +25,8 @@ struct DiagnosisSettings {
   absl::Duration max_lease;
   size_t acked_replicas = 0;
   Topology topology = Topology::kSingle;
-  bool info_only = false;  // send servers only INFO, so that a strict ACL logs no denial
+  bool info_only = false;         // send servers only INFO, so that a strict ACL logs no denial
+  bool confirms_primary = false;  // sentinel/confirmation.h
 };
 
 // Names and values, as INFO and CONFIG GET return them.
@@ -71,6 +72,8 @@ struct SentinelFacts {
   std::string primary;      // "host:port"
   absl::Status quorum;      // SENTINEL CKQUORUM; PERMISSION_DENIED if that is not allowed
   int64_t sentinels = 0;    // how many it knows, itself included; 0: unknown
+  std::string denial = {};  // of a command that confirms the primary
+  std::vector<std::string> down = {};  // the sentinels and replicas that it lists and cannot reach
 };
 
 }  // namespace holdfast::redis

@@ -70,6 +70,8 @@ void JudgeSplitBrain(const Fields& info, const DiagnosisSettings& settings, cons
   const int64_t replicas = info.Number("connected_slaves");
   const auto acked = static_cast<int64_t>(settings.acked_replicas);
   if (acked >= replicas) return check.Ok("every replica acknowledges each grant");
+  if (settings.confirms_primary)
+    return check.Ok("daemons stop using a primary that they cannot confirm");
   const std::string all = StrCat("--replication=acked:", replicas);
   if (acked > 0) {
     return check.Warn(
@@ -137,13 +139,37 @@ void JudgeSentinels(absl::Span<const SentinelFacts> sentinels, Findings* finding
   const Check group(findings, "sentinel-group");
   if (primaries.size() > 1) {
     group.Warn(StrCat("the sentinels name different primaries: ", absl::StrJoin(primaries, ", ")),
-               "Unless a failover is in progress, daemons may grant the same key on both.",
+               "Unless a failover is in progress, a daemon that does not confirm the primary may "
+               "use the wrong one.",
                "Reconnect or reconfigure the sentinel that names the old primary.");
   } else if (known > 0 && known < kFewestSentinels) {
     group.Warn(StrCat("sentinels that monitor the primary: ", known),
                "With fewer than three, the loss of one prevents a failover.",
                "Run three sentinels on separate hosts.");
   }
+}
+
+bool JudgeConfirmation(absl::Span<const SentinelFacts> sentinels, Findings* findings) {
+  const Check check(findings, "sentinel-confirmation");
+  std::set<std::string> down;
+  for (const SentinelFacts& sentinel : sentinels) {
+    down.insert(sentinel.down.begin(), sentinel.down.end());
+    if (sentinel.denial.empty()) continue;
+    check.Warn(StrCat("the sentinel at ", sentinel.address, " refuses ", sentinel.denial),
+               "Daemons cannot confirm the primary, so they may keep using one that was replaced.",
+               "Allow +sentinel|master +sentinel|myid +sentinel|sentinels +sentinel|replicas.");
+    return false;
+  }
+  if (down.empty()) {
+    check.Ok("the sentinels allow it, and list no member that is down");
+  } else {
+    check.Warn(
+        StrCat("the sentinels list members that are down: ", absl::StrJoin(down, ", ")),
+        "If a majority of the listed sentinels and any listed replica are down together, locks are "
+        "lost.",
+        "Start them. SENTINEL RESET, on one sentinel at a time, forgets those that you removed.");
+  }
+  return true;
 }
 
 void JudgeCluster(const absl::StatusOr<Fields>& state, absl::Span<const ServerFacts> primaries,

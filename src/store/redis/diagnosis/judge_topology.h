@@ -16,6 +16,8 @@ void JudgeReplication(const ServerFacts& server, const DiagnosisSettings& settin
                       Findings* findings);
 
 void JudgeSentinels(absl::Span<const SentinelFacts> sentinels, Findings* findings);
+// Returns whether they allow the commands that confirm the primary.
+bool JudgeConfirmation(absl::Span<const SentinelFacts> sentinels, Findings* findings);
 
 // `state` is a node's CLUSTER INFO.
 void JudgeCluster(const absl::StatusOr<Fields>& state, absl::Span<const ServerFacts> primaries,

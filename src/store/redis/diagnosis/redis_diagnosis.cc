@@ -25,7 +25,7 @@ void ReportUnusable(Findings* findings, std::string address, const absl::Status&
 
 // Returns the primary that most sentinels name, if any does.
 std::vector<Primary> AskSentinels(const RedisUrl& url, const ProbeTimer& timer,
-                                  Findings* findings) {
+                                  DiagnosisSettings* settings, Findings* findings) {
   std::vector<SentinelFacts> sentinels;
   std::vector<RedisAddress> named;
   for (const RedisAddress& address : url.sentinels) {
@@ -39,6 +39,7 @@ std::vector<Primary> AskSentinels(const RedisUrl& url, const ProbeTimer& timer,
   }
   JudgeSentinels(sentinels, findings);
   if (named.empty()) return {};
+  settings->confirms_primary = url.confirm_primary && JudgeConfirmation(sentinels, findings);
   const auto most = std::max_element(named.begin(), named.end(), [&](const auto& a, const auto& b) {
     return std::count(named.begin(), named.end(), a) < std::count(named.begin(), named.end(), b);
   });
@@ -100,7 +101,7 @@ Findings DiagnoseRedis(absl::Span<const RedisUrl> urls, DiagnosisSettings settin
   absl::StatusOr<Fields> cluster_state;
   if (!urls.front().sentinels.empty()) {
     settings.topology = Topology::kSentinel;
-    primaries = AskSentinels(urls.front(), timer, &findings);
+    primaries = AskSentinels(urls.front(), timer, &settings, &findings);
   } else if (!urls.front().seeds.empty()) {
     settings.topology = Topology::kCluster;
     primaries = AskSeeds(urls.front(), timer, &cluster_state, &findings);

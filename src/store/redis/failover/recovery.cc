@@ -155,7 +155,10 @@ RegistryCall Recovery::Entry(BootTime now) const {
 Recovery::Effects Recovery::OnEntryWritten(const Standing::Entry& entry, absl::Duration grace,
                                            bool early, BootTime sent, BootTime now) {
   UpdateEntry(entry, early && grace > absl::ZeroDuration(), sent, now);
-  UpdateGrace(grace, "every daemon has reclaimed its locks", now);
+  UpdateGrace(grace,
+              grace > absl::ZeroDuration() ? "a lock that was not reclaimed may be in use"
+                                           : "every daemon has reclaimed its locks",
+              now);
   return TakeEffects();
 }
 
@@ -297,6 +300,9 @@ Recovery::Effects Recovery::OnGrace(absl::Duration remaining, const std::string&
 }
 
 void Recovery::UpdateGrace(absl::Duration remaining, const std::string& why, BootTime now) {
+  if (remaining > absl::ZeroDuration() && !standing_.confirmed().is_infinite()) {
+    remaining += kConfirmationTime;
+  }
   server_grace_until_ = now + remaining;
   ReportGrace(why, now);
 }

@@ -151,6 +151,9 @@ class Recovery {
   [[nodiscard]] Effects OnGrace(absl::Duration remaining, const std::string& why, BootTime now);
   [[nodiscard]] Effects OnTimer(Timer timer, BootTime now);
 
+  // As in ServerClock.
+  void set_confirmed(BootTime confirmed) { standing_.set_confirmed(confirmed); }
+
   // ---- Requests
   // Whether Refusal() must be asked about this request.
   static bool MayRefuse(const StoreRequest& request) {

@@ -5,6 +5,7 @@
 // (clock_watch.h).
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <utility>
@@ -25,8 +26,14 @@ class ServerClock {
   void Observe(int64_t server_ms, BootTime sent);
   // The estimate for this moment; nullopt before the first observation.
   std::optional<int64_t> Now() const { return watch_.Expect(clock_.Now()); }
-  // The cautious time (cautious_clock.h). Before the first observation it limits nothing.
-  int64_t Cautious() const { return cautious_.At(clock_.Now()).value_or(INT64_MAX); }
+  // The cautious time (cautious_clock.h), which is never later than confirmed(). Before the first
+  // observation it limits nothing.
+  int64_t Cautious() const {
+    return cautious_.At(std::min(clock_.Now(), confirmed_)).value_or(INT64_MAX);
+  }
+  // When the server was last known to be the only primary. Infinite: that is not in question.
+  BootTime confirmed() const { return confirmed_; }
+  void set_confirmed(BootTime confirmed) { confirmed_ = confirmed; }
   // Another server responds from now on.
   void Reset() { watch_.Reset(); }
 
@@ -35,6 +42,7 @@ class ServerClock {
   const LogFunction log_;
   ClockWatch watch_;
   CautiousClock cautious_;
+  BootTime confirmed_ = BootTime::Infinite();
 };
 
 }  // namespace holdfast::redis

@@ -22,7 +22,7 @@ void Standing::OnWritten(const Entry& entry, BootTime sent) {
     resets_ = entry.resets;
   }
   if (counts_) return;
-  blind_until_ = sent + entry.blind;
+  blind_until_ = entry.blind > absl::ZeroDuration() ? sent + entry.blind : BootTime();
   // A replica that is listed again after a reset, or for the first time, gets the entry first.
   std::erase_if(missing_, [&](const std::string& replica) {
     return entry.resets > resets_ || std::ranges::count(entry.replicas, replica) == 0;
@@ -43,7 +43,7 @@ void Standing::OnLeft() {
 }
 
 void Standing::Settle(BootTime now) {
-  if (!AllHaveIt(now) && now < since_ + span_ + 2 * kClockSkew) return;
+  if (!AllHaveIt(now) && std::min(now, confirmed_) < since_ + span_ + 2 * kClockSkew) return;
   known_ = true;
   if (!IsAnnouncing(now)) counts_ = has_counted_ = true;
 }
@@ -52,7 +52,8 @@ absl::Duration Standing::Remaining(BootTime now) const {
   if (Counts(now)) return absl::ZeroDuration();
   const BootTime aged = since_ + span_ + 2 * kClockSkew;
   const BootTime then = missing_.empty() ? std::min(aged, blind_until_) : aged;
-  return std::max(std::max(then, announced_) - now, absl::Milliseconds(1));
+  return std::max(std::max(then, announced_) - now,
+                  then > confirmed_ ? kConfirmationTime : absl::Milliseconds(1));
 }
 
 }  // namespace holdfast::redis

@@ -52,6 +52,9 @@ class Standing {
   void Settle(BootTime now);
   // The connection has ended, so another server may respond next.
   void OnLeft();
+  // A wait for replicas is over only if the server was still the only primary at its end.
+  void set_confirmed(BootTime confirmed) { confirmed_ = confirmed; }
+  BootTime confirmed() const { return confirmed_; }
 
   // Whether keys may be granted.
   bool Counts(BootTime now) const { return counts_ && !HasPaused(now); }
@@ -74,12 +77,15 @@ class Standing {
 
  private:
   bool HasPaused(BootTime now) const { return now > written_ + pause_; }
-  bool AllHaveIt(BootTime now) const { return missing_.empty() && (known_ || now >= blind_until_); }
+  bool AllHaveIt(BootTime now) const {
+    return missing_.empty() && (known_ || std::min(now, confirmed_) >= blind_until_);
+  }
 
   const absl::Duration pause_;
   absl::Duration span_;         // the greatest max lease among the daemons
   BootTime announced_;          // when the other daemons will have read this daemon's --max-lease
   absl::Duration known_lease_;  // the greatest --max-lease that all of them know until then
+  BootTime confirmed_ = BootTime::Infinite();
   bool counts_ = false;
   // Whether Counts() has been true since the last pause. Longer leases may then be in use, and
   // their holders have to keep them when a loss of data makes the daemon announce its --max-lease

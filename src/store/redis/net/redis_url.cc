@@ -86,6 +86,7 @@ absl::Status ParseQuery(const Url& parts, RedisUrl* url) {
   const bool tls = url->transport == RedisUrl::Transport::kTls;
   const bool sentinel = !url->sentinels.empty();
   std::string db;
+  std::string confirm_primary = "true";
   absl::Status status = parts.ReadOptions({
       {"db", url->transport == RedisUrl::Transport::kUnix ? &db : nullptr},
       {"cacert", tls ? &url->ca_file : nullptr},
@@ -95,9 +96,13 @@ absl::Status ParseQuery(const Url& parts, RedisUrl* url) {
       {"password_file", &url->password_file},
       {"sentinel_user", sentinel ? &url->sentinel_user : nullptr},
       {"sentinel_password", sentinel ? &url->sentinel_password : nullptr},
+      {"confirm_primary", sentinel ? &confirm_primary : nullptr},
   });
   status.Update(ParseDb(db, url));
   if (!status.ok()) return status;
+  if (!absl::SimpleAtob(confirm_primary, &url->confirm_primary)) {
+    return UrlError("option", "'confirm_primary' must be true or false");
+  }
   if (url->cert_file.empty() != url->key_file.empty()) {
     return UrlError("option", "'cert' and 'key' must be set together");
   }

@@ -6,7 +6,7 @@
 //   redis+unix://[user[:password]@]/path/to/socket[?db=N]
 //   redis+sentinel://[user[:password]@]host[:port],host[:port],.../name[/db]
 //       the sentinels, and their name for the primary; ?sentinel_user=U&sentinel_password=P for
-//       them
+//       them; ?confirm_primary=false
 //   redis+cluster://[user[:password]@]host[:port],host[:port],.../
 //       some of a cluster's servers, which name the others; rediss+cluster:// over TLS
 // Reserved characters in user, password, path and files are percent-encoded. A lone word before the
@@ -55,6 +55,7 @@ struct RedisUrl {
   std::string primary_name;
   std::string sentinel_user;
   std::string sentinel_password;
+  bool confirm_primary = true;  // see sentinel/confirmation.h
   // If there are seeds, it is a cluster.
   std::vector<RedisAddress> seeds;
   std::string node;  // this server's node id in a cluster; otherwise empty

@@ -27,6 +27,8 @@ ServerInfo::Replica ParseReplica(absl::string_view text) {
       port = part;
     } else if (absl::ConsumePrefix(&part, "offset=")) {
       if (!absl::SimpleAtoi(part, &replica.offset)) replica.offset = 0;
+    } else if (absl::ConsumePrefix(&part, "lag=")) {
+      if (!absl::SimpleAtoi(part, &replica.lag)) replica.lag = 0;
     }
   }
   absl::StrAppend(&replica.address, ":", port);

@@ -20,6 +20,7 @@ struct ServerInfo {
   struct Replica {
     std::string address;  // with the port, as its primary lists it
     int64_t offset = 0;   // the replication offset that it last acknowledged
+    int64_t lag = 0;      // whole seconds since then
   };
 
   std::string run_id;   // of this run of the process; empty: the server hides it

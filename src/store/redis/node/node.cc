@@ -215,6 +215,8 @@ void Node::Dispatch(StoreRequest&& request) {
   } else if (std::holds_alternative<AcquireOp>(request.op)) {
     DispatchAcquire(std::move(request));
   } else if (IsApplied(request)) {
+    auto* const release = std::get_if<ReleaseOp>(&request.op);
+    if (release != nullptr && server_clock_.confirmed().is_infinite()) release->timed_out = false;
     batcher_.Add(Script::kApply, std::move(request));
   } else if (std::holds_alternative<RenewOp>(request.op)) {
     batcher_.Add(Script::kRenew, std::move(request));

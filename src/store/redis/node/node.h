@@ -89,6 +89,9 @@ class Node final : private Connection::Owner, private Pipeline::Host {
                   absl::string_view head, absl::string_view script, RespWriter* out);
   Pipeline::Verdict Read(std::unique_ptr<Command> command, const redisReply& reply);
   void OnLost(std::unique_ptr<Command> command, bool maybe_applied) override;
+  // Shortens a grant or a renewal so that it ends before the full grace period of any successor,
+  // which begins after ServerClock::confirmed(). The server keeps the whole lease.
+  void LimitPromise(BootTime sent, Result* result) const;
   // Refuses the grants and renewals that still wait for confirmation (failover/acknowledgements.h).
   void RefuseUnconfirmed(const std::string& why);
 

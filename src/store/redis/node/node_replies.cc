@@ -80,6 +80,20 @@ void Node::OnLost(std::unique_ptr<Command> command, bool maybe_applied) {
   }
 }
 
+void Node::LimitPromise(BootTime sent, Result* result) const {
+  if (server_clock_.confirmed() >= sent) return;
+  absl::Duration* lease = nullptr;
+  if (auto* granted = std::get_if<Granted>(result)) lease = &granted->lease_remaining;
+  if (auto* renewed = std::get_if<Renewed>(result)) lease = &renewed->lease_remaining;
+  const absl::Duration limit = max_lease_ - (sent - server_clock_.confirmed());
+  if (lease == nullptr || *lease <= limit) return;
+  *lease = absl::Floor(limit, absl::Milliseconds(1));
+  // The engine times the next renewal by the lease that it asked for, and retries a failure sooner.
+  if (limit < max_lease_ / 2) {
+    *result = StoreFailure{StoreFailureKind::kRefused, true, "the primary may have been replaced"};
+  }
+}
+
 bool Node::OnInternalResult(uint64_t id, const Result& result) {
   if (id == kFeedRequestId) {
     feed_.OnRead(result);
@@ -170,6 +184,7 @@ Pipeline::Verdict Node::OnApplied(std::unique_ptr<Command> command, const redisR
         granted->note = RecordOfGrant(*acquire, outcome.now_ms).Note();
       }
     }
+    LimitPromise(command->sent, &result);
     responder_.Respond(requests[i].id, std::move(result));
   }
   if (when_full != nullptr) batcher_.Send(std::move(when_full));
@@ -206,6 +221,7 @@ Pipeline::Verdict Node::OnRenewed(std::unique_ptr<Command> command, const redisR
     if (const StoreFailure* failure = WrongServer(result)) wrong_server = failure->message;
     host_.NoteChange(command->requests[i], command->sent, result);
     if (op.agreed.has_value()) encoder_.NoteToken(op.agreed->token);
+    LimitPromise(command->sent, &result);
     responder_.Respond(command->requests[i].id, std::move(result));
   }
   if (!wrong_server.empty()) connection_.Break(wrong_server);

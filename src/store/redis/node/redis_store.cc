@@ -28,13 +28,11 @@ RedisStore::RedisStore(const RedisStoreOptions& options, const RedisUrl& url, uv
 std::unique_ptr<Sentinels> RedisStore::MakeSentinels(const RedisStoreOptions& options,
                                                      const RedisUrl& url, uv_loop_t* loop) {
   if (url.sentinels.empty()) return nullptr;
-  const auto on_switch = [this](const RedisUrl& primary) {
-    const std::string address = primary.Describe();
-    node_.log()(LogLevel::kWarn,
-                absl::StrCat("the sentinels have promoted another server: ", address));
-    node_.connection().Break(absl::StrCat("the primary has changed: ", address));
-  };
-  return std::make_unique<Sentinels>(url, ConnectionOptions(options, url), loop, clock_, on_switch);
+  return std::make_unique<Sentinels>(ConnectionOptions(options, url), options.max_lease, loop,
+                                     clock_, [this](BootTime confirmed) {
+                                       node_.server_clock().set_confirmed(confirmed);
+                                       recovery_.set_confirmed(confirmed);
+                                     });
 }
 
 Connection::Options RedisStore::PrimaryOptions(const RedisStoreOptions& options,
@@ -50,7 +48,8 @@ Connection::Options RedisStore::PrimaryOptions(const RedisStoreOptions& options,
 }
 
 absl::Status RedisStore::Start(StoreListener* listener) {
-  absl::Status status = sentinels_ == nullptr ? absl::OkStatus() : sentinels_->Start();
+  absl::Status status =
+      sentinels_ == nullptr ? absl::OkStatus() : sentinels_->Start(&node_.connection());
   return status.ok() ? node_.Start(listener) : status;
 }
 
@@ -63,10 +62,13 @@ void RedisStore::Stop() {
 
 void RedisStore::Open(const std::function<void()>& done) {
   if (node_.handshake().server().in_cluster) return node_.connection().Break(WhyInCluster());
-  driver_.Open({.token = node_.encoder().greatest_token(),
-                .epoch = sentinels_ != nullptr ? sentinels_->epoch() : std::nullopt,
-                .replica_may_lag = node_.responder().acknowledgements().replica_may_lag()},
-               [done](const redisReply&) { done(); });
+  const auto open = [this, done] {
+    driver_.Open({.token = node_.encoder().greatest_token(),
+                  .epoch = sentinels_ != nullptr ? sentinels_->epoch() : std::nullopt,
+                  .replica_may_lag = node_.responder().acknowledgements().replica_may_lag()},
+                 [done](const redisReply&) { done(); });
+  };
+  sentinels_ != nullptr ? sentinels_->AwaitConfirmation(open) : open();
 }
 
 void RedisStore::OnDown() {
@@ -113,6 +115,9 @@ void RedisStore::Apply(Recovery::Effect& effect) {
     node_.SendNow(std::move(repeat->requests));
   } else if (const auto* grace = std::get_if<Recovery::GraceChanged>(&effect)) {
     if (grace->remaining <= absl::ZeroDuration()) node_.feed().OnGraceOver();
+    if (sentinels_ != nullptr && grace->remaining > absl::ZeroDuration()) {
+      sentinels_->ConfirmAfter(grace->remaining - kConfirmationTime);
+    }
     node_.responder().Emit({StoreEvent::Kind::kGrace, {}, grace->remaining, grace->why});
   }
 }

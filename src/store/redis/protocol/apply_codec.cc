@@ -129,7 +129,9 @@ void PackRelease(const ReleaseOp& op, bool handoff, StringPacker* out) {
   out->Arg(int64_t{KindOf(op)});
   out->Nothing(kHandoff - kQueue);
   out->Arg(Boolean{handoff});
-  out->Nothing(kCount - kWhoLength);
+  if (!op.timed_out) return out->Nothing(kCount - kWhoLength);
+  out->Nothing(kOptions - kWhoLength);
+  PackOptions({{"timed_out", Boolean{true}}}, out);
 }
 
 void PackPassOn(const PassOnOp& op, StringPacker* out) {
@@ -165,6 +167,7 @@ bool IsApplied(const StoreRequest& request) {
 
 bool FitsFastPath(const StoreRequest& request) {
   if (const auto* release = std::get_if<ReleaseOp>(&request.op)) {
+    if (release->timed_out) return false;
     return KindOf(*release) == op_kind::kRelease || KindOf(*release) == op_kind::kReleaseHold;
   }
   const auto* const op = std::get_if<AcquireOp>(&request.op);

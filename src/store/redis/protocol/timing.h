@@ -26,6 +26,9 @@ inline constexpr absl::Duration kClockSkew = absl::Seconds(1);
 inline constexpr absl::Duration kUnregisteredFor = absl::Minutes(10);
 // Estimates of a grace period's end that differ by less are the same one.
 inline constexpr absl::Duration kGraceTolerance = absl::Milliseconds(50);
+// With Sentinel, a grace period is over once the primary has been confirmed after its end. That
+// takes about this long.
+inline constexpr absl::Duration kConfirmationTime = absl::Milliseconds(200);
 // How long a new connection waits for the replicas to have its registry entry before it is used.
 inline constexpr absl::Duration kReplicaWait = absl::Milliseconds(300);
 

@@ -42,7 +42,7 @@ return function(call, request)
     return {ANSWER_RELEASED, locks.count(lock, owner), hold.count, 0, 0, '', subtracted == false and 1 or 0}
   end
   local kept_until = kind ~= OP_UNDO and hold.min_hold_end > hold.granted and hold.min_hold_end or 0
-  if kind == OP_RELEASE_HOLD and hold.delay > 0 and now + hold.delay > kept_until then kept_until = now + hold.delay end
+  if kind == OP_RELEASE_HOLD and hold.delay > 0 or request.timed_out then kept_until = math.max(kept_until, now + hold.delay) end
   lock.keeps_expiry = hold.count > 0 and not lock.changed
   if hold.count == 0 then
     local event = kind == OP_UNDO and EVENT_UNDONE or kind == OP_RELEASE_HOLD and EVENT_LOST or EVENT_RELEASED

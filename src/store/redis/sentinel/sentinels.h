@@ -1,86 +1,99 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Finds the primary through Redis Sentinel, and notices when it changes. One connection asks a
-// sentinel, and moves on to the next if that one does not respond. A second subscribes to
-// +switch-master. The first also asks every second, because events can be missed.
+// Finds the primary through Redis Sentinel, and keeps it confirmed (confirmation.h). It polls every
+// sentinel, also those that the URL does not list. If too few respond, it reads the replicas'
+// offsets at the primary. One more connection subscribes to +switch-master.
 // https://redis.io/docs/latest/develop/reference/sentinel-clients/
 //
 // Everything happens on the loop's thread.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "src/store/beat_timer.h"
 #include "src/store/redis/net/connection.h"
-#include "src/store/redis/net/redis_url.h"
-#include "src/store/uv_timer.h"
+#include "src/store/redis/sentinel/confirmation.h"
+#include "src/store/redis/sentinel/sentinel_link.h"
 
 namespace holdfast::redis {
 
-class Sentinels final : private ReplyHandler {
+class Sentinels final : private ReplyHandler, private Connection::Owner {
  public:
-  // Called with the server that is the primary after a failover.
-  using OnSwitch = std::function<void(const RedisUrl&)>;
+  // Gets the time of the last confirmation. It is infinite if confirmations are off or denied.
+  using OnConfirmed = std::function<void(BootTime)>;
 
-  // `url` has sentinels, and `options` are the settings for connecting to one. `clock` outlives it.
-  Sentinels(const RedisUrl& url, const Connection::Options& options, uv_loop_t* loop,
-            const Clock& clock, OnSwitch on_switch);
+  // `options.url` has sentinels. `clock` outlives it.
+  Sentinels(Connection::Options options, absl::Duration max_lease, uv_loop_t* loop,
+            const Clock& clock, OnConfirmed on_confirmed);
   ~Sentinels() override { Stop(); }
 
-  absl::Status Start();
+  // `primary` is the store's connection. It is broken when its server is replaced, or has been
+  // unconfirmed for half of the longest lease.
+  absl::Status Start(Connection* primary);
   void Stop();
 
-  // `found` gets the primary once a sentinel has named it, or an error once all have failed.
+  // `found` gets the primary once a sentinel has responded, or an error if all have failed.
   void Find(Connection::Found found);
-
-  // The configuration epoch that came with the last address. Each failover raises it, also one that
-  // returns to an earlier primary. Unset if the sentinel does not allow SENTINEL MASTER, and from a
-  // +switch-master event until the next response.
-  std::optional<int64_t> epoch() const { return epoch_; }
-
-  // While the primary stays unusable the sentinels are asked in turn, because one may be stale.
+  // Calls `then` once the connection's server is confirmed, unless the connection breaks first.
+  void AwaitConfirmation(std::function<void()> then);
+  // A confirmation is needed promptly after `delay`. It replaces an earlier such call.
+  void ConfirmAfter(absl::Duration delay) { hurry_timer_.Start(delay); }
+  void OnPrimaryUp() { down_since_ = BootTime::Infinite(); }
   void OnPrimaryDown();
-  void OnPrimaryUp() { rotate_timer_.Stop(); }
+
+  // The highest configuration epoch that a sentinel gives the primary. Each failover raises it,
+  // also one that returns to an earlier primary. Unset if the sentinels do not allow SENTINEL
+  // MASTER.
+  std::optional<int64_t> epoch() const;
 
  private:
-  // A connection that reconnects to the next sentinel each time.
-  class Link final : private Connection::Owner {
-   public:
-    Link(Connection::Options options, uv_loop_t* loop, const Clock& clock,
-         std::function<void()> on_up, std::function<void(const std::string&)> on_down);
-    Connection& connection() { return connection_; }
+  // Of the subscription.
+  void OnConnected() override;
+  void OnDisconnected(const std::string& /*why*/) override {}
+  void OnReply(const redisReply* reply) override;
 
-   private:
-    void OnConnected() override { on_up_(); }
-    void OnDisconnected(const std::string& why) override { on_down_(why); }
+  absl::Status AddLink(const RedisAddress& address, bool in_url);
+  void UpdateLinks();
+  std::vector<const SentinelReport*> Reports() const;
+  void Hurry();
+  void Poll();
+  void ReadReplicas();
+  void OnLinkChanged(const SentinelLink& link);
+  void NoteDenials(Confirmation::Reports reports);
+  void Publish();
+  void CheckPrimary(BootTime now);
+  void FailIfAllAreDown();
+  bool confirms() const { return url_.confirm_primary && !denied_; }
+  bool IsConfirmed() const;
+  bool IsConnectedToPrimary() const;
 
-    const std::function<void()> on_up_;
-    const std::function<void(const std::string&)> on_down_;
-    Connection connection_;
-  };
+  const Connection::Options options_;
+  const RedisUrl& url_;
+  const absl::Duration max_lease_;
+  const absl::Duration interval_;
+  uv_loop_t* const loop_;
+  const Clock& clock_;
+  const OnConfirmed on_confirmed_;
+  Confirmation confirmation_;
+  std::vector<std::unique_ptr<SentinelLink>> links_;
+  Connection listening_;
+  Connection* primary_ = nullptr;
+  BeatTimer poll_timer_;
+  UvTimer hurry_timer_;
 
-  Connection::Options OptionsOf(Connection::Options options, size_t first);
-  void Ask();
-  void OnResponse(const redisReply* reply, std::optional<int64_t> epoch);
-  void OnAskingFailed(const std::string& why);
-  void OnReply(const redisReply* reply) override;  // of the listening connection
-  void Learn(const RedisAddress& address, std::optional<int64_t> epoch);
-  void Settle(const absl::StatusOr<RedisUrl>& primary);
-
-  const RedisUrl url_;
-  const OnSwitch on_switch_;
-  Link asking_;
-  Link listening_;
-  UvTimer ask_timer_;
-  UvTimer rotate_timer_;
-  size_t failures_ = 0;  // since the oldest pending Find()
-  bool asked_ = false;
-  bool stopped_ = false;
-  RedisAddress primary_;  // as last reported; port 0: never
-  std::optional<int64_t> epoch_;
-  std::vector<Connection::Found> waiting_;
+  std::vector<Connection::Found> finding_;
+  std::function<void()> awaiting_;
+  BootTime polled_at_;
+  BootTime hurry_until_;
+  BootTime trying_since_;  // on this connection, and without a pause of the process
+  BootTime down_since_ = BootTime::Infinite();
+  bool reads_replicas_ = false;
+  bool denied_ = false;
+  bool warned_ = false;
 };
 
 }  // namespace holdfast::redis

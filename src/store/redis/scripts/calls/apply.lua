@@ -35,7 +35,7 @@ for i = FIRST_LOCK, #keys do
       if token then last_token, token_text, wake = token, text, nil end
       row = token and beside_others and {ANSWER_FRESHLY_GRANTED_BESIDE_OTHERS, token} or token
     end
-  elseif is_fast and (kind == OP_RELEASE or kind == OP_RELEASE_HOLD) then
+  elseif is_fast and (kind == OP_RELEASE or kind == OP_RELEASE_HOLD and not options) then
     local released, waits = release(key, owner, hold_field, ops_field, op, terms, handoff)
     if released then row, wake = ANSWER_RELEASED, waits end
   end

@@ -147,7 +147,7 @@ if others and MAX_LEASE > stored_span then
 end
 local blind, listed, connected = registration.register({now = now, span = span, grace = grace, early = early, opening = opening,
   life = life, reclaimed = facts.origin == 'new' or reclaimed == opening, dated = dated,
-  last_listed = tonumber(last_listed) or 0})
+  cautious = cautious, last_listed = tonumber(last_listed) or 0})
 return {ANSWER_DONE, math.max(0, grace - now), now, why, inc .. '/' .. opening, early and 1 or 0, facts.registered and 1 or 0,
   now - dated, blind, listed, span, MAX_LEASE > known_span and math.max(0, known_at - now) or 0, known_span, connected,
   tonumber(resets or 0) or 0}

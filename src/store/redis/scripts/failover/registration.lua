@@ -76,8 +76,8 @@ local function field_of(hash, name)
   end
 end
 
--- Writes the daemon's entry and lists the replicas. `entry` has now, span, grace, early, opening, life, reclaimed, dated and
--- last_listed, as open.lua names them. Returns for how many ms unlisted replicas may have recent data, the replicas that were
+-- Writes the daemon's entry and lists the replicas. `entry` has now, cautious, span, grace, early, opening, life, reclaimed, dated
+-- and last_listed, as open.lua names them. Returns for how many ms unlisted replicas may have recent data, the replicas that were
 -- listed lately before this call, and how many are connected. Data that has a later listing also has this entry.
 local function register(entry)
   local reach = 2 * entry.span + 2 * PAUSE
@@ -99,8 +99,8 @@ local function register(entry)
   for i = 1, #known, 2 do
     local time_of = tonumber(known[i + 1]) or 0
     if known[i] == REPLICAS_BLIND then
-      unknown_for = math.max(0, time_of - entry.now)
-    elseif string.find(known[i], ':', 1, true) and time_of + entry.span + CLOCK_SKEW > entry.now then
+      unknown_for = math.max(time_of > entry.cautious and 1 or 0, time_of - entry.now)
+    elseif string.find(known[i], ':', 1, true) and time_of + entry.span + CLOCK_SKEW > entry.cautious then
       recent[#recent + 1] = known[i]
     elseif string.find(known[i], ':', 1, true) then
       redis.call('HDEL', KEYS[REPLICAS], known[i])

@@ -75,7 +75,7 @@ end
 if span > MAX_LEASE and grace <= cautious then span = greatest_in_use() end
 if span ~= tonumber(st[4] or 0) then redis.pcall('HSET', state_key, STATE_MAX_LEASE, string.format(INT, span)) end
 local blind, listed, connected = registration.register({now = now, span = span, grace = grace, early = early,
-  opening = opening, life = life, reclaimed = reclaimed, dated = now, last_listed = tonumber(st[8]) or 0})
+  opening = opening, life = life, reclaimed = reclaimed, dated = now, cautious = cautious, last_listed = tonumber(st[8]) or 0})
 if newly then shorten_grace() end
 if early and grace <= cautious then -- earlier releases read the field without looking at the time
   early = nil
