@@ -173,7 +173,7 @@ SENTINEL = ("failover", "*.Sentinel")
 CLUSTER = ("failover", "*.Cluster")
 ANY_ORIGIN = ("grace_rule.lua", "if facts.origin == 'elsewhere' then", "if false then")
 REMOVED_RULES = [
-    ("ledger", ADDRESS, [("ledger.lua", "return ends and ends > call.cautious and ends or nil", "return nil")]),
+    ("ledger", ADDRESS, [("ledger.lua", "return ends and ends > call.cautious and", "return false and")]),
     ("ledger-renewal", ADDRESS, [("renew_batch.lua", "deadline, cells + 2", "deadline, cells")]),
     ("cautious-time", ADDRESS, [("state.lua", "cautious < now and cautious or now", "now")]),
     ("failback", SENTINEL, [

@@ -132,6 +132,13 @@ def test_a_mixed_pair_reads_and_renews_the_others_sessionless_lock(shared_store,
         assert first.inspect("k").free
 
 
+def test_on_a_cluster_the_previous_release_frees_a_key_at_once(folder):
+    with closing(RedisCluster(folder)) as cluster, Daemon(cluster.url, "--no-grace", programs=PREVIOUS) as old, \
+            Daemon(cluster.url, "--no-grace") as new, UnaryClient(old.address) as at_old, UnaryClient(new.address) as at_new:
+        for _ in range(2):
+            at_old.release(at_new.acquire("k", lease=50, wait=0))
+
+
 @both_ways
 @pytest.mark.parametrize("kind", [*SERVERS, "cluster"])
 def test_watchers_of_each_release_get_the_events_of_both(kind, folder, stack, releases):

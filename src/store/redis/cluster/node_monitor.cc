@@ -44,6 +44,7 @@ void NodeMonitor::Start(const Then& then) {
   state_.history.OnHandshake(node_.handshake().server(), clock_.Now());
   const Then poll = [this, then] {
     ReportMaxLease();
+    ReadOtherDaemons();
     PollActivity([this, then] {
       timer_.Start(kTickInterval);
       then();
@@ -84,17 +85,29 @@ void NodeMonitor::OnTick() {
                              if (reply != nullptr) OnRecord(*reply, nullptr);
                            });
   }
-  if (asked && slot != kNoSlot) {
-    connection_.Call({"HGET", node_.layout().OfSlot(slot).NodeKey(), state_field::kMaxLease},
-                     [this](const redisReply* reply) {
-                       int64_t millis = 0;
-                       if (!absl::SimpleAtoi(TextOf(reply), &millis)) return;
-                       max_lease_ = absl::Milliseconds(millis);
-                       ReportMaxLease();
-                     });
-  }
+  if (asked) ReadOtherDaemons();
   if (asked) PollActivity();
   connection_.Flush();
+}
+
+void NodeMonitor::ReadOtherDaemons() {
+  const int slot = cluster_.topology().FirstSlotOf(state_);
+  if (slot == kNoSlot) return;
+  const auto on_reply = [this](const redisReply* reply) {
+    int64_t millis = 0;
+    if (reply == nullptr || reply->elements != 3 ||
+        !absl::SimpleAtoi(TextOf(reply->element[0]), &millis)) {
+      return;
+    }
+    max_lease_ = absl::Milliseconds(millis);
+    ReportMaxLease();
+    node_.encoder().set_mixed(!absl::StartsWith(TextOf(reply->element[1]), "00") ||
+                              (absl::SimpleAtoi(TextOf(reply->element[2]), &millis) &&
+                               millis > node_.server_clock().Now()));
+  };
+  connection_.Call({"HMGET", node_.layout().OfSlot(slot).NodeKey(), state_field::kMaxLease,
+                    node_field::kSince, state_field::kMixedUntil},
+                   on_reply);
 }
 
 void NodeMonitor::ReportMaxLease() {

@@ -59,6 +59,8 @@ class NodeMonitor {
   };
 
   void OnTick();
+  // Their greatest max lease, and whether one is of a release without a ledger.
+  void ReadOtherDaemons();
   void ReportMaxLease();
   // ReadRecord() for a server that hides its run id or replication id.
   void ReadHiddenRecord(int slot, const Then& then);

@@ -177,6 +177,9 @@ inline constexpr absl::string_view kLedger = "=";
 inline constexpr absl::string_view kReaped = "reaped";
 // Until when the registry may lack a daemon, because it or the replica list was found missing.
 inline constexpr absl::string_view kPartial = "partial";
+// Until when the ledger may have an entry of a lock that a daemon older than 0.5.0 has released. In
+// a cluster it is a field of #node.
+inline constexpr absl::string_view kMixedUntil = "mixed_until";
 // No replica was listed after this time.
 inline constexpr absl::string_view kListed = "listed";
 // "0": the running grace period may end early. Earlier releases wrote the time before which it may
@@ -212,7 +215,8 @@ inline constexpr absl::string_view kLosses = "losses";
 // Until when state_field::kMaxLease in this record is in force, unless a daemon confirms it.
 inline constexpr absl::string_view kMaxLeaseUntil = "max_lease_until";
 // Until when a daemon of a release without shard registries may be running. Such a release is
-// recognized because it writes kSince without a leading zero.
+// recognized because it writes kSince without a leading zero. Releases without a ledger write one
+// zero, and later ones two.
 inline constexpr absl::string_view kUnregisteredUntil = "unregistered_until";
 }  // namespace node_field
 // The fields that #shard has besides those of state_field (cluster/shard.h).

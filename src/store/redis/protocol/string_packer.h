@@ -24,7 +24,7 @@ class StringPacker {
   void Arg(absl::string_view text) { PackText(text); }
   void Arg(int64_t number) {
     if (number >= 0 && number < 128) return AppendBigEndian(static_cast<char>(number), 0, 0);
-    AppendBigEndian('\xcf', static_cast<uint64_t>(number), 8);
+    AppendBigEndian(number < 0 ? '\xd3' : '\xcf', static_cast<uint64_t>(number), 8);
   }
   // True, or nil.
   struct Boolean {

@@ -30,15 +30,14 @@ void CallEncoder::Encode(const Command& command, const std::string& marker, cons
     case Script::kReleaseOne:
     case Script::kHandoff:
       begin(ApplyArgs(command.requests.size()));
-      return EncodeApply(command.requests, marker, daemon_, server_clock_.Cautious(), layout,
-                         &packer_, out);
+      return EncodeApply(command.requests, marker, daemon_, Cautious(), layout, &packer_, out);
     case Script::kBeat:
       begin(kBeatArgs);
       return EncodeBeat(marker, daemon_, layout, out);
     case Script::kForce:
       begin(kForceArgs);
       return EncodeForce(std::get<ForceOp>(command.requests[0].op), command.after, marker,
-                         server_clock_.Cautious(), layout, out);
+                         Cautious(), layout, out);
     case Script::kWatch:
       begin(kWatchArgs);
       return EncodeWatch(marker, layout, out);
@@ -51,7 +50,7 @@ void CallEncoder::Encode(const Command& command, const std::string& marker, cons
       const bool list = std::holds_alternative<ListOp>(command.requests[0].op);
       begin(LookArgs(n, !list));
       return EncodeLook(names.first(n), list ? limits::kMaxHoldersInAnswer : kHoldersPerCall,
-                        list ? nullptr : &command.after, server_clock_.Cautious(), layout, out);
+                        list ? nullptr : &command.after, Cautious(), layout, out);
     }
     case Script::kPublish:
     case Script::kRegistry:
@@ -74,7 +73,7 @@ void CallEncoder::EncodeRenewals(const Command& command, const std::string& mark
     const KnownRecord known = usable ? RecordOf(op) : KnownRecord();
     renewals.push_back({&op, known.Allows(DeadlineOf(op, from)) ? known : KnownRecord()});
   }
-  EncodeRenew(renewals, from, marker, server_clock_.Cautious(), layout, &renewal_packers_, out);
+  EncodeRenew(renewals, from, marker, Cautious(), layout, &renewal_packers_, out);
 }
 
 }  // namespace holdfast::redis

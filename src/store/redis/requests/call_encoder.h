@@ -35,8 +35,11 @@ class CallEncoder {
   KnownRecord RecordOf(const RenewOp& op) const;
   // The records of sessionless locks. The engine remembers those of sessions (RenewalNote).
   KnownRecords& sessionless_records() { return records_; }
+  // Whether a cluster also has daemons that know no ledger (scripts/lib/ledger.lua).
+  void set_mixed(bool mixed) { mixed_ = mixed; }
 
  private:
+  int64_t Cautious() const { return mixed_ ? -server_clock_.Cautious() : server_clock_.Cautious(); }
   void EncodeRenewals(const Command& command, const std::string& marker, const KeyLayout& layout,
                       RespWriter* out);
 
@@ -47,6 +50,7 @@ class CallEncoder {
   RenewalPackers renewal_packers_;
   KnownRecords records_;
   int64_t greatest_token_ = 0;  // that was granted
+  bool mixed_ = false;
 };
 
 }  // namespace holdfast::redis

@@ -34,7 +34,10 @@ if was[2] and string.sub(was[2], 1, 1) ~= '0' then
   unregistered_until = now + math.max(UNREGISTERED_FOR, 2 * MAX_LEASE)
   redis.call('HSET', KEYS[STATE], NODE_UNREGISTERED_UNTIL, string.format(INT, unregistered_until))
 end
-redis.call('HSET', KEYS[STATE], STATE_INCARNATION, ARGV[MARKER], NODE_SINCE, '0' .. string.format(INT, since), NODE_LOSSES, lost)
+if was[2] and string.sub(was[2], 1, 2) ~= '00' then
+  redis.call('HSET', KEYS[STATE], STATE_MIXED_UNTIL, string.format(INT, now + 20000 + MAX_LEASE))
+end
+redis.call('HSET', KEYS[STATE], STATE_INCARNATION, ARGV[MARKER], NODE_SINCE, '00' .. string.format(INT, since), NODE_LOSSES, lost)
 -- A daemon's value outlasts its next calls, which come every 10 s, and the leases that it grants until then.
 local greatest = (tonumber(was[5] or 0) or 0) > now and tonumber(was[4] or 0) or 0
 if MAX_LEASE >= greatest then

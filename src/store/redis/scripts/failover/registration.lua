@@ -54,16 +54,18 @@ end
 local function is_of_shard() return KEYS[STATE]:sub(-1) == '}' end
 
 -- Returns whether the key exists, and removes the expiry that older releases set, because a volatile policy would evict it.
-local function keep(key)
+local function keep(key, now, span)
   local ttl = redis.call('PTTL', key)
-  if ttl >= 0 and not is_of_shard() then redis.pcall('PERSIST', key) end
+  if ttl >= 0 and not is_of_shard() and redis.pcall('PERSIST', key) == 1 then
+    redis.call('HSET', KEYS[STATE], STATE_MIXED_UNTIL, string.format(INT, now + span + PAUSE))
+  end
   return ttl ~= -2
 end
 
 -- A registry that was evicted or deleted fills again, but without the daemons that are silent. So no grace period may end early
 -- until their entries would have expired. Returns whether that has happened.
 local function note_if_missing(now, span)
-  if keep(KEYS[DAEMONS]) and keep(KEYS[REPLICAS]) then return false end
+  if keep(KEYS[DAEMONS], now, span) and keep(KEYS[REPLICAS], now, span) then return false end
   redis.call('HDEL', KEYS[STATE], '') -- as in registry.lua
   redis.call('HSET', KEYS[STATE], STATE_PARTIAL, string.format(INT, now + 2 * span + 2 * PAUSE), STATE_EARLY, '')
   return true

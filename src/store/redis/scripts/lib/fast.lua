@@ -61,7 +61,7 @@ local function acquire(key, now, now_text, last_token, owner, hold_field, ops_fi
     if token % GRANTS_PER_REAP == 0 then
       local _, trailer = cmsgpack.unpack_limit(ARGV[APPLY_REQUESTS], 1, 0)
       local _, cautious = cmsgpack.unpack_limit(ARGV[APPLY_REQUESTS], 1, trailer)
-      ledger.reap(math.min(cautious, now), ENTRIES_PER_REAP)
+      ledger.reap(math.min(math.abs(cautious), now), ENTRIES_PER_REAP)
     end
     return token, text
   end

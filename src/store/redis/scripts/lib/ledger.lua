@@ -5,10 +5,18 @@
 --
 -- fast.lua and calls/renew_batch.lua write entries themselves.
 
--- Until when a key without a record is taken; nil if it is free.
+-- Whether a daemon that knows no ledger uses the store, or did lately. Such a daemon gives the registry an expiry. A cluster's
+-- registry is in another slot, so the calling daemon says it.
+local function is_mixed(call)
+  if CLUSTER then return call.mixed end
+  return (tonumber(redis.call('HGET', call.state_key, STATE_MIXED_UNTIL)) or 0) > call.now
+    or redis.call('PTTL', (call.state_key:gsub('state$', 'daemons'))) >= 0
+end
+
+-- Until when a key without a record is taken; nil if it is free. An older daemon's release looks like an eviction.
 local function taken_until(call, key)
   local ends = tonumber(redis.call('HGET', call.state_key, LEDGER .. key))
-  return ends and ends > call.cautious and ends or nil
+  return ends and ends > call.cautious and not (ends > call.now and is_mixed(call)) and ends or nil
 end
 
 -- A full server refuses an entry unless the script has written before.

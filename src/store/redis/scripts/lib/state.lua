@@ -15,7 +15,7 @@ end
 
 -- Returns the table that the other modules know as `call`, before the state is read. `sweeps` bounds the expired holds that
 -- one call removes from large locks. A holder loses its lock at `now`, the server's time. Others are kept out until
--- `cautious`, the daemon's cautious time, has passed the lock's end too.
+-- `cautious`, the daemon's cautious time, has passed the lock's end too. It comes negated if the fleet is mixed (ledger.lua).
 local function new(state_key, cautious, now, now_text)
   local prefix, space, alive = '', DEFAULT_SPACE, KEY_ALIVE_BARE
   local tag = CLUSTER and state_key:sub(-LENGTH_OF_TAG) or ''
@@ -25,8 +25,10 @@ local function new(state_key, cautious, now, now_text)
   end
   -- While a slot migrates, keys beyond KEYS may be on the other server. This then fails, before anything is written.
   if CLUSTER then redis.call('EXISTS', state_key .. '?') end
+  local mixed = cautious < 0
+  if mixed then cautious = -cautious end
   return {now = now, now_text = now_text, prefix = prefix, infix = tag .. space, alive = alive .. tag, grace = 0, sweeps = 16,
-    wake = false, token = nil, state_key = state_key, cautious = cautious < now and cautious or now}
+    wake = false, token = nil, state_key = state_key, cautious = cautious < now and cautious or now, mixed = mixed}
 end
 
 -- The ms for which something that ends at `time` keeps others out. The cautious time catches up within the longest lease.
