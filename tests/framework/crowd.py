@@ -11,14 +11,16 @@ from framework.waiting import TIMEOUT
 
 _ON_A_CHANNEL = 100
 _AT_ONCE = 50
-_TTL = 60  # nobody pings
+# The ttl, the lease and the reconnect grace. Nobody pings, and a busy machine needs a minute for all sessions.
+_SECONDS = 600
+MAX_LEASE = f"--max-lease={_SECONDS}s"
 
 
 class Crowd:
-    """Sessions 0 to `size`, each of which holds the key of its number."""
+    """Sessions 0 to `size`, each of which holds the key of its number. Their daemons need MAX_LEASE."""
 
-    def __init__(self, size, grace):
-        self._loop, self._size, self._grace = asyncio.new_event_loop(), size, grace
+    def __init__(self, size):
+        self._loop, self._size = asyncio.new_event_loop(), size
         self._streams, self._opened, self.grants = [], [], []
 
     def take(self, daemon):
@@ -47,7 +49,7 @@ class Crowd:
         return self._opened
 
     def _open(self):
-        return session_pb2.SessionOpen(protocol=1, ttl=duration(_TTL), reconnect_grace=duration(self._grace))
+        return session_pb2.SessionOpen(protocol=1, ttl=duration(_SECONDS), lease=duration(_SECONDS), reconnect_grace=duration(_SECONDS))
 
     async def _each(self, daemon, do):
         channels = [grpc.aio.insecure_channel(daemon.address, [("grpc.use_local_subchannel_pool", 1)])

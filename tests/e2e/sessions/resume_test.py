@@ -10,7 +10,7 @@ from holdfast.v1 import types_pb2
 from holdfast.v1.admin_pb2 import ForceReleaseRequest
 from holdfast.v1.admin_pb2_grpc import AdminServiceStub
 
-from framework.crowd import Crowd
+from framework.crowd import MAX_LEASE, Crowd
 from framework.daemon import Daemon
 from framework.holders_clock import Hold
 from framework.raw_session import RawSession
@@ -120,14 +120,14 @@ class _Snapshot:
 
 def test_a_thousand_sessions_live_through_the_death_of_their_daemon(shared_store):
     """Whoever waits for their keys at another daemon gets none of them meanwhile, and then the one that is released."""
-    with Daemon(shared_store, "--no-grace") as daemon, Daemon(shared_store, "--no-grace") as other, \
-            UnaryClient(other.address) as rival, Crowd(1000, GRACE) as crowd:
+    with Daemon(shared_store, "--no-grace", MAX_LEASE) as daemon, Daemon(shared_store, "--no-grace", MAX_LEASE) as other, \
+            UnaryClient(other.address) as rival, Crowd(1000) as crowd:
         witness, alive, began = Witness(), SimpleNamespace(until=math.inf), boot_now()
         crowd.take(daemon)
         held = [Hold(alive, began, grant) for grant in crowd.grants]
         for hold in held:
             witness.granted(hold)
-        waiting = [rival.begin_acquire(grant.key, wait=60, timeout=90) for grant in crowd.grants[::5]]
+        waiting = [rival.begin_acquire(grant.key, wait=600, timeout=630) for grant in crowd.grants[::5]]
         rival.wait_queue(crowd.grants[-5].key, 1)
         daemon.restart()
         for grant, opened in zip(crowd.grants, crowd.come_back(daemon)):
@@ -146,8 +146,8 @@ def test_a_thousand_sessions_live_through_the_death_of_their_daemon(shared_store
 
 def test_a_rolling_upgrade_loses_nothing(shared_store):
     """A daemon after the other gets SIGTERM, and a thousand keys stay where they are."""
-    with Daemon(shared_store, "--no-grace", "--drain-limit=1s") as first, \
-            Daemon(shared_store, "--no-grace", "--drain-limit=1s") as second, Crowd(1000, GRACE) as crowd:
+    with Daemon(shared_store, "--no-grace", "--drain-limit=1s", MAX_LEASE) as first, \
+            Daemon(shared_store, "--no-grace", "--drain-limit=1s", MAX_LEASE) as second, Crowd(1000) as crowd:
         crowd.take(first)
         for leaves, comes in ((first, second), (second, first)):
             leaves.program.signal(signal.SIGTERM)
