@@ -96,6 +96,7 @@ MUTANTS = [
     ("permit-waiter-starves", DISTANCES, "lock_table_acquire.cc", "now - first->since < limits::kBargingPatience", "true"),
     ("failed-sets-keep-a-key", ELSEWHERE, "acquire_sets.cc", "!IsMember(*hold)", "hold->count == 1"),
     ("fenced-undo-loses-hold", ELSEWHERE, "releases.cc", "hold.client_count > 0;", "false;"),
+    ("unconfirmed-timeout-frees", ("sim", "Search.RedisMoves"), "release.lua", " or request.timed_out", ""),
     ("grant-in-grace", SIM, "lock_table_acquire.cc", "if (now < grace_until_) return InGrace", "if (false) return InGrace"),
     # The rules for choosing a daemon.
     ("stays-without-store", OUTAGES, "session_machine.cc", "return stream_.impaired && state_ !=", "return false && state_ !="),
@@ -176,6 +177,14 @@ REMOVED_RULES = [
     ("ledger", ADDRESS, [("ledger.lua", "return ends and ends > call.cautious and", "return false and")]),
     ("ledger-renewal", ADDRESS, [("renew_batch.lua", "deadline, cells + 2", "deadline, cells")]),
     ("cautious-time", ADDRESS, [("state.lua", "cautious < now and cautious or now", "now")]),
+    ("missing-registry", ADDRESS, [("registration.lua", "if keep(KEYS[DAEMONS], now, span) and", "if true or")]),
+    ("unconfirmed-promise", SENTINEL, [("node_replies.cc", "if (server_clock_.confirmed() >= sent)", "if (true)")]),
+    ("unconfirmed-expiry", SENTINEL, [("server_clock.h", "std::min(clock_.Now(), confirmed_)", "clock_.Now()")]),
+    ("unconfirmed-replica-wait", SENTINEL, [
+        ("standing.cc", "std::min(now, confirmed_) < since_", "now < since_"),
+        ("registration.lua", "CLOCK_SKEW > entry.cautious", "CLOCK_SKEW > entry.now")]),
+    ("sentinel-majority", SENTINEL, [("confirmation.cc", "continues ? (size + 1) / 2 : size / 2 + 1", "1")]),
+    ("every-replica", SENTINEL, [("confirmation.cc", "least = std::min(least, offset);", "least = offset;")]),
     ("failback", SENTINEL, [
         ("registry.lua", "if early and grace <= cautious then", "if false then"),
         ("grace_rule.lua", "facts.early and facts.grace > now", "facts.early"),

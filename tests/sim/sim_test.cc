@@ -119,7 +119,7 @@ TEST(Search, MovesOfDefaultSessions) {
 TEST(Search, RedisMoves) {
   Explore(RunRedisMoves, 1,
           {"grants", "holds kept by a resume", "daemon kills", "losses of data", "evictions",
-           "clock steps"});
+           "clock steps", "cut zones"});
 }
 
 TEST(Search, Outages) {

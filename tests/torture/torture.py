@@ -113,10 +113,10 @@ def kill_leaders(times, store):
 
 def cut_off_primaries(times):
     """Who is on the wrong side loses his keys, as he has to."""
-    def side(replication):
+    def side(replication, query="?confirm_primary=false"):
         """The first daemon knows the first sentinel only, the second the others."""
-        return lambda group, folder: HoldfastSide([group.url_by(group.sentinels[:1]), group.url_by(group.sentinels[1:])], folder,
-                                                  LEASE, f"--replication={replication}")
+        return lambda group, folder: HoldfastSide([group.url_by(group.sentinels[:1]) + query, group.url_by(group.sentinels[1:]) + query],
+                                                  folder, LEASE, f"--replication={replication}")
     yield from suffer("Holdfast, acked:2, cut off", side("acked:2"), Partitions(2 * LEASE), times).wrong(kept=0)
     weak = suffer("Holdfast, acked:1, cut in two", side("acked:1"), Partitions(2 * LEASE, together=True), times)
     if weak.double == 0:

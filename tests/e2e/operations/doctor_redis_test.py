@@ -114,13 +114,16 @@ def test_the_store_is_down(daemon, redis_server):
 
 def test_sentinel(folder):
     with contextlib.closing(SentinelGroup(folder, replicas=2, down_after_ms=60_000)) as group:
-        with Daemon(group.url, "--no-grace", "--replication=acked:2") as daemon:
-            assert_quiet(daemon, *SERVER_CHECKS, "sentinel", "redis-split-brain")
-        with Daemon(group.url, "--no-grace", "--replication=acked:1") as daemon:
+        with Daemon(group.url, "--no-grace") as daemon:
+            assert_quiet(daemon, *SERVER_CHECKS, "sentinel", "sentinel-confirmation", "redis-split-brain")
+        unconfirmed = group.url + "?confirm_primary=false"
+        with Daemon(unconfirmed, "--no-grace", "--replication=acked:2") as daemon:
+            assert_names(daemon, "ok", "redis-split-brain", "every replica acknowledges")
+        with Daemon(unconfirmed, "--no-grace", "--replication=acked:1") as daemon:
             assert_names(daemon, "warning", "redis-split-brain", "only some of the 2 replicas")
         with Daemon(group.url, "--no-grace", "--replication=acked:3", ready=False) as daemon:
             assert_names(daemon, "error", "redis-replication", "acked:3")
-        with Daemon(group.url, "--no-grace") as daemon:
+        with Daemon(unconfirmed, "--no-grace") as daemon:
             assert_names(daemon, "warning", "redis-split-brain", "asynchronous")
             group.clients[group.primary()].config_set("min-replicas-to-write", 1)
             assert_names(daemon, "ok", "daemons", ": 1 running")  # the killed ones had other settings
@@ -130,6 +133,18 @@ def test_sentinel(folder):
             assert_names(daemon, "warning", "sentinel", "monitors no primary")
             stale.sentinel_monitor(NAME, "127.0.0.1", free_ports(1)[0], 2)
             assert_names(daemon, "warning", "sentinel-group", "different primaries")
+
+
+def test_what_keeps_sentinels_from_confirming_the_primary(folder):
+    with contextlib.closing(SentinelGroup(folder, sentinels=1, down_after_ms=60_000)) as group, Daemon(group.url, "--no-grace") as daemon:
+        sentinel = group.clients[group.sentinels[0]]
+        sentinel.execute_command("ACL SETUSER default -sentinel|replicas")
+        report = assert_names(daemon, "warning", "sentinel-confirmation", "SENTINEL REPLICAS")
+        assert report.names("warning", "redis-split-brain", "asynchronous")
+        sentinel.execute_command("ACL SETUSER default +@all")
+        group.kill(group.servers[1])
+        sentinel.sentinel_set(NAME, "down-after-milliseconds", 1000)
+        assert_names(daemon, "warning", "sentinel-confirmation", f"down: 127.0.0.1:{group.servers[1]}")
 
 
 def test_cluster(folder):
