@@ -15,7 +15,10 @@ constexpr absl::Duration kStaleAfter = absl::Seconds(1);
 
 }  // namespace
 
-void NoteHolders(Key& key, std::vector<HolderState> holders, BootTime asked) {
+void NoteHolders(Key& key, std::vector<HolderState> holders, BootTime asked, BootTime now) {
+  // HoldersOf adds the time since `asked`, but the store may have read the ages just now. An age
+  // must not be too high: a client would take its own lost grant for an older holder's.
+  for (HolderState& holder : holders) holder.held_for -= now - asked;
   key.mutable_reported() = {std::move(holders), asked, /*seen_taken=*/true,
                             key.reported().contended_until};
 }

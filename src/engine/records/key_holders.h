@@ -12,7 +12,7 @@
 namespace holdfast::engine {
 
 // Remembers the store's report. `asked` is when its request was sent.
-void NoteHolders(Key& key, std::vector<HolderState> holders, BootTime asked);
+void NoteHolders(Key& key, std::vector<HolderState> holders, BootTime asked, BootTime now);
 void ForgetHolder(Key& key, absl::string_view hold_id);
 // The holders, with their ages and remaining leases as of now.
 std::vector<HolderState> HoldersOf(const Key& key, const Environment& env);

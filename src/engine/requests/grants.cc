@@ -182,7 +182,7 @@ Hold& Grants::OnTakenOver(Session& session, Key& key, const KnownHold& known, ab
 }
 
 void Grants::ScheduleWaiters(Key& key, const SharedText& owner, const Granted& granted) {
-  NoteHolders(key, {}, key.reported().asked);
+  NoteHolders(key, {}, key.reported().asked, ctx_.now);
   Agenda::NoteTried(key);
   // The owner's next waiter re-enters, so it need not wait behind others.
   if (Waiter* nested = queue_.FirstOf(key, owner); nested != nullptr && nested->requests.empty()) {
@@ -302,7 +302,7 @@ void Grants::OnBusy(Key& key, const KeyRequest& request, Busy busy) {
   CheckDisplaced(key, busy);
   Scheduler::NoteRefused(key, request, /*is_busy=*/true);
   if (by_try || !busy.holders.empty()) {
-    NoteHolders(key, std::move(busy.holders), request.sent);
+    NoteHolders(key, std::move(busy.holders), request.sent, ctx_.now);
   }
   shared_queue_.NoteEntered(key, attempt);
   if (attempt.waiter != nullptr) {

@@ -181,7 +181,7 @@ void Deadlocks::OnHolders(LocalId id, BootTime asked, StoreReply* reply) {
   key->mutable_deadlock_check().in_flight = false;
   auto* report = std::get_if<KeyReport>(&reply->result);
   if (report == nullptr || asked < key->reported().asked) return;
-  NoteHolders(*key, std::move(report->holders), asked);
+  NoteHolders(*key, std::move(report->holders), asked, ctx_.now);
   BreakCyclesOfHolders(*key);
 }
 

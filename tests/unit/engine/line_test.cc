@@ -172,6 +172,19 @@ TEST(Line, ATimeoutReportsTheHoldersTimesAsOfThatMoment) {
   }
 }
 
+TEST(Line, ASlowStoreDoesNotMakeAHolderLookOlder) {
+  EngineRig rig;
+  rig.Take(1, rig.MakeAcquire("k", kAlice));
+  rig.HoldUp();
+  const uint64_t request = rig.Ask(2, rig.MakeAcquire("k"));
+  rig.Pass(absl::Milliseconds(300));
+  rig.LetGo();
+  const auto refused = rig.Answer<NotAcquired>(2, request);
+  ASSERT_TRUE(refused.has_value());
+  ASSERT_EQ(refused->holders.size(), 1u);
+  EXPECT_EQ(refused->holders[0].held_for, absl::Milliseconds(300));
+}
+
 TEST(Line, WithoutAWaitABusyKeyIsAnAnswer) {
   EngineRig rig;
   rig.Open(1);
