@@ -71,6 +71,17 @@ versioned::Page PageOf(const absl::StatusOr<Rows>& rows) {
   return page;
 }
 
+// `waits`: for up to a second, if another session is writing the row.
+std::string PinQuery(bool waits) {
+  return absl::StrCat(
+      "SELECT pg_catalog.set_config('synchronous_commit', 'off', true), "
+      "pg_catalog.set_config('lock_timeout', '1s', true), CASE "
+      "WHEN EXISTS (SELECT FROM holdfast.records WHERE name = $1 FOR NO KEY UPDATE",
+      waits ? "" : " SKIP LOCKED",
+      ") THEN CASE WHEN holdfast.is_pinned($1) THEN 'pinned' END "
+      "WHEN EXISTS (SELECT FROM holdfast.records WHERE name = $1) THEN 'written' END AS state");
+}
+
 class PostgresService final : public versioned::RecordService, private PrimaryLink::Listener {
  public:
   PostgresService(PostgresUrl url, const PostgresServiceOptions& options, uv_loop_t* loop)
@@ -141,6 +152,7 @@ class PostgresService final : public versioned::RecordService, private PrimaryLi
   void OnTimer();
   void ArmPoll();
   void Sweep();
+  void IsPinnedAfterWrite(const KeyName& name, const std::function<void(bool)>& on_answer);
 
   const PostgresUrl url_;
   const PostgresServiceOptions options_;
@@ -164,6 +176,7 @@ class PostgresService final : public versioned::RecordService, private PrimaryLi
   bool data_lost_ = false;  // and the listener does not know yet
   bool waiting_ = false;
   bool listening_ = false;
+  bool awaits_row_ = false;  // one of `queries_` may wait for a row
   BootTime usable_at_;
   BootTime last_write_;  // when the last batch of writes was sent
   BootTime next_sweep_;
@@ -342,11 +355,22 @@ void PostgresService::List(const std::string& ns, const std::string& prefix,
 
 // A row that another daemon is writing refuses both locks, and a pinned one only the stronger.
 void PostgresService::IsPinned(const KeyName& name, const std::function<void(bool)>& on_answer) {
-  Ask([on_answer](const auto& rows) { on_answer(rows.ok() && rows->Bool("pinned")); },
-      "SELECT pg_catalog.set_config('synchronous_commit', 'off', true), CASE WHEN EXISTS ("
-      "SELECT FROM holdfast.records WHERE name = $1 FOR NO KEY UPDATE SKIP LOCKED) "
-      "THEN holdfast.is_pinned($1) END AS pinned",
-      RowName(name));
+  const auto on_rows = [this, name, on_answer](const absl::StatusOr<Rows>& rows) {
+    if (rows.ok() && rows->Bytes("state") == "written") return IsPinnedAfterWrite(name, on_answer);
+    on_answer(rows.ok() && rows->Bytes("state") == "pinned");
+  };
+  Ask(on_rows, PinQuery(/*waits=*/false), RowName(name));
+}
+
+// A wait delays renewals, so only one query waits. The others run after it.
+void PostgresService::IsPinnedAfterWrite(const KeyName& name,
+                                         const std::function<void(bool)>& on_answer) {
+  const bool waits = !std::exchange(awaits_row_, true);
+  const auto on_rows = [this, waits, on_answer](const absl::StatusOr<Rows>& rows) {
+    if (waits) awaits_row_ = false;
+    on_answer(rows.ok() && rows->Bytes("state") == "pinned");
+  };
+  Ask(on_rows, PinQuery(waits), RowName(name));
 }
 
 void PostgresService::Listen(OnReply on_reply) {

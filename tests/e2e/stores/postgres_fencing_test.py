@@ -3,6 +3,7 @@
 
 import itertools
 import re
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from pathlib import Path
 
@@ -13,7 +14,7 @@ from holdfast.v1 import types_pb2
 from framework.cli import holdfast
 from framework.daemon import Daemon
 from framework.doctor import Report
-from framework.postgres_server import PostgresServer
+from framework.postgres_server import PostgresServer, url_of
 from framework.raw_session import RawSession
 from framework.requests import outcome
 from framework.unary_client import UnaryClient
@@ -164,8 +165,8 @@ def test_the_manuals_query_finds_the_key_of_an_open_transaction(server, client, 
     assert transaction.assert_held(key, grant.fencing_token) is None
     client.renew(grant)
     client.release(grant)
-    server.sql("CREATE EXTENSION pgrowlocks")
-    keys = [row for row in server.sql(query) if row[1] == "default"]
+    server.sql("CREATE EXTENSION pgrowlocks SCHEMA public; CREATE ROLE reader LOGIN; GRANT SELECT ON holdfast.records TO reader")
+    keys = [row for row in server.sql(query, user="reader") if row[1] == "default"]
     assert keys == [([transaction.connection.get_backend_pid()], "default", key)]
 
 
@@ -259,3 +260,26 @@ def test_each_permit_has_its_own_token(client, begin, key):
     assert outcome(client.try_acquire(key, **permit)) == "BUSY"
     transaction.connection.commit()
     client.acquire(key, **permit)
+
+
+def test_inspect_shows_a_pin_while_another_daemon_writes_the_row(server, client, begin, key):
+    assert begin().assert_held(key, client.acquire(key).fencing_token) is None
+    with closing(server.connect()) as writer, ThreadPoolExecutor() as pool:
+        writer.cursor().execute("SELECT FROM holdfast.records WHERE name = %s FOR NO KEY UPDATE", [f"default\0{key}".encode()])
+        # The write ends as soon as a session waits for it.
+        write = pool.submit(writer.cursor().execute, """SET statement_timeout = '60s'; DO $$ BEGIN
+            WHILE NOT EXISTS (SELECT FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid)))
+            LOOP PERFORM pg_sleep(0.01); END LOOP; END $$; ROLLBACK""")
+        until(lambda: server.sql("SELECT FROM pg_stat_activity WHERE wait_event = 'PgSleep'"), TIMEOUT, "it looks for that session")
+        assert client.inspect(key).pinned
+        write.result(TIMEOUT)
+
+
+def test_the_manuals_transaction_needs_only_the_manuals_grant(server, client):
+    transaction, grant, _ = re.findall(r"```sql\n(.*?)```", MANUAL.read_text().partition("## Fencing in a transaction")[2], re.DOTALL)
+    server.sql("CREATE ROLE application_role LOGIN; CREATE TABLE public.orders AS SELECT 1001 AS id, 'new' AS state;"
+               f"ALTER TABLE orders OWNER TO application_role; {grant}")
+    token = client.acquire("order:1001").fencing_token
+    for given, state in ((token - 16, "new"), (token, "paid")):
+        server.run("psql", f"--set=token={given}", url_of(server, user="application_role"), stdin=transaction)
+        assert server.value("SELECT state FROM orders") == state
