@@ -300,6 +300,16 @@ def test_renewals_are_hot_updates(server, url, schema, stack):
     assert hot == updates
 
 
+def test_a_write_does_not_read_the_versions_of_the_daemons_row_that_a_backup_keeps(server, url, schema, stack):
+    daemon, client = start(stack, url)
+    stack.enter_context(closing(server.connect())).cursor().execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SELECT 1")
+    for number in range(200):
+        client.acquire(f"k{number}")
+    daemon.program.signal(signal.SIGTERM)  # the backend reports its counts when it ends
+    counts = f"SELECT idx_scan + seq_scan FROM pg_stat_user_tables WHERE relid = '{schema}.daemons'::regclass AND n_tup_upd >= 200"
+    assert until(lambda: server.sql(counts), 30, "the updates are counted")[0][0] < 100
+
+
 def test_what_a_killed_daemon_leaves_is_removed(server, url, schema, stack):
     killed, client = start(stack, url)
     client.acquire("abandoned", lease=1)

@@ -6,6 +6,9 @@
 --
 -- Each argument and expression is set up anew in every transaction, and starting a query costs as much
 -- as writing two rows. So the common path has few of them, and avoids PERFORM, which starts a query.
+--
+-- Each write_batch updates the daemon's row. While a backup keeps the old versions, a lookup by id reads them
+-- all. So a direct connection keeps the row's address in the setting holdfast_daemon.ctid, and tries that first.
 
 -- Changes with a restart, a failover and a restore, which a pooler hides from its clients.
 CREATE OR REPLACE FUNCTION holdfast.server_id() RETURNS text LANGUAGE sql STABLE AS $$
@@ -92,6 +95,7 @@ DECLARE
   refused bytea[];
   last_entry bigint;
   watcher record;
+  setting text;
   delivered boolean;  -- to some inbox, maybe by another daemon
 BEGIN
   IF p_pooled THEN
@@ -101,12 +105,16 @@ BEGIN
   UPDATE holdfast.daemons
   SET serial = p_serial, seen_at = now(), synchronous = write_batch.synchronous,
     revision = pg_sequence_last_value('holdfast.revisions') + cardinality(p_names)
-  WHERE id = p_daemon AND joined <> 0 AND serial >= p_acked AND serial < p_serial
+  WHERE ctid = coalesce(
+      (SELECT ctid FROM holdfast.daemons WHERE ctid = nullif(current_setting('holdfast_daemon.ctid', true), '')::tid AND id = p_daemon),
+      (SELECT ctid FROM holdfast.daemons WHERE id = p_daemon))
+    AND joined <> 0 AND serial >= p_acked AND serial < p_serial
     AND revision <= pg_sequence_last_value('holdfast.revisions')
     AND EXISTS (SELECT FROM holdfast.sessions WHERE daemon = p_daemon AND server = holdfast.server_id())
   RETURNING (SELECT s.last_join FROM holdfast.state s WHERE version = 1 AND incarnation = p_incarnation),
-    EXISTS (SELECT FROM holdfast.sessions WHERE listens_until > now())
-  INTO last_join, audience;
+    EXISTS (SELECT FROM holdfast.sessions WHERE listens_until > now()),
+    CASE WHEN NOT p_pooled THEN set_config('holdfast_daemon.ctid', ctid::text, false) END
+  INTO last_join, audience, setting;
   IF last_join IS NULL THEN
     PERFORM holdfast.raise_unregistered();
   END IF;
@@ -199,7 +207,9 @@ BEGIN
   FROM holdfast.state s
   WHERE version = 1 AND incarnation = p_incarnation
     AND EXISTS (SELECT FROM holdfast.sessions WHERE daemon = p_daemon AND server = holdfast.server_id())
-    AND EXISTS (SELECT FROM holdfast.daemons WHERE id = p_daemon AND serial BETWEEN p_acked AND p_serial);
+    AND EXISTS (SELECT FROM holdfast.daemons WHERE serial BETWEEN p_acked AND p_serial AND ctid = coalesce(
+      (SELECT ctid FROM holdfast.daemons WHERE ctid = nullif(current_setting('holdfast_daemon.ctid', true), '')::tid AND id = p_daemon),
+      (SELECT ctid FROM holdfast.daemons WHERE id = p_daemon)));
   IF NOT FOUND THEN
     PERFORM holdfast.raise_unregistered();
   END IF;
