@@ -35,13 +35,14 @@ BEGIN
     drawn[i] := nextval('holdfast.revisions');
   END LOOP;
   IF 0 = ANY (p_expected) THEN
+    -- A restore drops the primary key before the table. The conflict names its column, so this then fails.
     FOR k IN
       INSERT INTO holdfast.records
       SELECT p_names[i], drawn[i], p_values[i], p_tokens[p_first_owner[i]:p_first_owner[i + 1] - 1],
         p_leases_ms[p_first_owner[i]:p_first_owner[i + 1] - 1], clock_timestamp(),
         p_now + p_keep_ms[i] * interval '1 ms', p_daemon
       FROM generate_series(1, n) i WHERE results[i] = -1 AND p_expected[i] = 0 AND p_values[i] <> ''
-      ON CONFLICT DO NOTHING RETURNING array_position(drawn, revision)
+      ON CONFLICT (name) DO NOTHING RETURNING array_position(drawn, revision)
     LOOP
       results[k] := drawn[k];
     END LOOP;
