@@ -7,8 +7,8 @@
 
 int getaddrinfo(const char* name, const char* service, const struct addrinfo* hints,
                 struct addrinfo** result) {
-  (void)name;
   __typeof__(getaddrinfo)* const real = dlsym(RTLD_NEXT, "getaddrinfo");
+  if (hints && (hints->ai_flags & AI_NUMERICHOST)) return real(name, service, hints, result);
   const int error = real("127.0.0.1", service, hints, result);
   if (error != 0) return error;
   while (*result) result = &(*result)->ai_next;

@@ -36,7 +36,7 @@ def test_conformance(newest):
     run_suites()
 
 
-@pytest.mark.parametrize("name", ["postgres", "postgres_fencing", "postgres_failover"])
+@pytest.mark.parametrize("name", ["postgres", "postgres_fencing", "postgres_failover", "postgres_schema"])
 def test_end_to_end(newest, name):
     assert passed(sys.executable, "-B", "-m", "pytest", "-q", servers.ROOT / f"tests/e2e/stores/{name}_test.py") >= 10
 

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/store/postgres/connection.h"
 
+#include <netdb.h>
 #include <poll.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cstdlib>
 #include <mutex>
 #include <vector>
@@ -35,6 +37,9 @@ absl::Status StatusOfError(const PGresult* error) {
   const std::string message = OneLine(PQresultErrorField(error, PG_DIAG_MESSAGE_PRIMARY));
   if (state == "53100" || state == "53200") return absl::ResourceExhaustedError(message);
   if (state == "55P03") return LockTimeout();
+  if (state == "42P10") {
+    return absl::UnavailableError("Holdfast's tables lack their primary keys; finish the restore");
+  }
   if (state == "42501") {
     return absl::FailedPreconditionError(absl::StrCat(
         message, "; holdfastd --print-schema lists the GRANT statements that the role needs"));
@@ -114,6 +119,35 @@ absl::StatusOr<std::vector<Parameters>> HostsOf(const PostgresUrl& url,
   return hosts;
 }
 
+absl::StatusOr<std::vector<Parameters>> AddressesOf(const Parameters& host, size_t round) {
+  const std::string name = absl::StrJoin(ListOf(host, "host"), "");
+  const bool is_socket = name.empty() || name[0] == '/' || name[0] == '@';
+  if (is_socket || host.contains("service") || !ListOf(host, "hostaddr").empty()) {
+    return std::vector{host};
+  }
+  addrinfo hints = {};
+  hints.ai_socktype = SOCK_STREAM;
+  addrinfo* found = nullptr;
+  int error = getaddrinfo(name.c_str(), nullptr, &hints, &found);
+  const std::unique_ptr<addrinfo, decltype(&freeaddrinfo)> owned(found, freeaddrinfo);
+  std::vector<Parameters> addresses;
+  for (const addrinfo* one = found; one != nullptr; one = one->ai_next) {
+    std::array<char, NI_MAXHOST> text = {};
+    error = getnameinfo(one->ai_addr, one->ai_addrlen, text.data(), text.size(), nullptr, 0,
+                        NI_NUMERICHOST);
+    // TLS and the password file still use the name.
+    if (error == 0) addresses.emplace_back(host)["hostaddr"] = text.data();
+  }
+  if (addresses.empty()) {
+    return absl::UnavailableError(absl::StrCat("could not translate host name \"", name,
+                                               "\" to address: ", gai_strerror(error)));
+  }
+  // A name server may change the order with each lookup.
+  if (round > 0) std::ranges::sort(addresses);
+  std::ranges::rotate(addresses, addresses.begin() + static_cast<int>(round % addresses.size()));
+  return addresses;
+}
+
 absl::Status LockTimeout() {
   return absl::FailedPreconditionError(
       "another session locks Holdfast's tables or rows, as DDL, VACUUM FULL, a manual edit or a "
@@ -140,7 +174,11 @@ absl::StatusOr<std::unique_ptr<Connection>> Connection::Open(const Parameters& p
   PGconn* const opened = PQconnectdbParams(keywords.data(), values.data(), /*expand_dbname=*/0);
   auto connection = std::make_unique<Connection>(opened);
   if (PQstatus(opened) != CONNECTION_OK || PQsetnonblocking(opened, 1) != 0) {
-    return connection->WhyBroken();
+    const absl::Status why = connection->WhyBroken();
+    // With hostaddr, libpq's message lacks the name.
+    const absl::string_view name = absl::NullSafeStringView(PQhost(opened));
+    if (!parameters.contains("hostaddr") || absl::StrContains(why.message(), name)) return why;
+    return absl::UnavailableError(absl::StrCat(name, ": ", why.message()));
   }
   return connection;
 }

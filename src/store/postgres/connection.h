@@ -28,6 +28,11 @@ namespace holdfast::postgres {
 absl::StatusOr<std::vector<Parameters>> HostsOf(const PostgresUrl& url,
                                                 absl::Duration connect_timeout = absl::Seconds(3));
 
+// The parameters for each address of one such host. libpq would stay with the first address that
+// accepts the login, even a standby's. Each `round` from 1 on begins at another address, and 0
+// keeps the resolver's order. Blocks for the lookup. The result is not empty.
+absl::StatusOr<std::vector<Parameters>> AddressesOf(const Parameters& host, size_t round = 0);
+
 class Connection {
  public:
   // Blocks for at most `connect_timeout` for each address.

@@ -52,15 +52,14 @@ constexpr char kMissingRightsQuery[] = R"(
     AND c.relname IN ('confirmed', 'daemons', 'inbox', 'inbox_ids', 'records', 'revisions', 'sessions',
                       'state', 'watches'))";
 
-// Whether a second login role could have this one's rights: they come from a group, or such a role
-// is a member of this one.
+// The groups from which this role has its rights. A member of the role itself does not count: it
+// may be the administrator, who had to join it to create the schema.
 constexpr char kSharedRightsQuery[] = R"(
-  SELECT current_user::text AS name, current_user <> session_user
-    OR current_setting('is_superuser')::boolean OR EXISTS (
-    SELECT FROM pg_roles r WHERE r.rolname <> current_user AND NOT r.rolsuper
-      AND has_table_privilege(r.oid, 'holdfast.records', 'UPDATE')
-      AND (r.rolname !~ '^pg_' AND pg_has_role(r.oid, 'USAGE')
-           OR r.rolcanlogin AND pg_has_role(r.oid, current_user, 'USAGE'))) AS shared)";
+  SELECT current_user::text AS name, current_setting('is_superuser')::boolean AS superuser,
+    (SELECT string_agg(r.rolname, ' or ' ORDER BY r.rolname) FROM pg_roles r
+     WHERE r.rolname <> session_user AND r.rolname !~ '^pg_' AND NOT r.rolsuper
+       AND pg_has_role(r.oid, 'USAGE')
+       AND has_table_privilege(r.oid, 'holdfast.records', 'UPDATE')) AS groups)";
 
 // It reads only the catalogs, so these locks do not block it.
 constexpr char kBlockersQuery[] = R"(
@@ -194,7 +193,9 @@ void JudgePrimary(const Rows& facts, int64_t required_standbys, int64_t unix_ms,
 }
 
 void JudgeRotation(const Rows& role, const Check& check) {
-  if (role.Bool("shared")) return check.Ok("other login roles can share this role's rights");
+  const std::string groups = role.Bytes("groups");
+  if (role.Bool("superuser")) return check.Ok("user_file can be rotated to another superuser");
+  if (!groups.empty()) return check.Ok(StrCat("user_file can be rotated to a member of ", groups));
   check.Warn(StrCat("the user comes from user_file, and the role ", role.Bytes("name"),
                     " has its rights to the schema from no group"),
              "If the file is rotated to another role, that one is locked out and locks are lost.",
@@ -265,6 +266,32 @@ absl::StatusOr<bool> Examine(Connection& connection, const PostgresUrl& url,
   return true;
 }
 
+// Returns whether an address of the host is a primary. It stops at the first, because several
+// addresses may lead to one server.
+absl::StatusOr<bool> ExamineHost(const Parameters& host, const PostgresUrl& url,
+                                 int64_t required_standbys, const ProbeTimer& timer,
+                                 Findings* findings) {
+  const absl::StatusOr<std::vector<Parameters>> addresses = AddressesOf(host);
+  if (!addresses.ok()) return addresses.status();
+  std::vector<std::string> causes;
+  bool has_standby = false;
+  for (const Parameters& address : *addresses) {
+    const absl::StatusOr<std::unique_ptr<Connection>> opened = Connection::Open(address);
+    const absl::StatusOr<bool> primary =
+        opened.ok() ? Examine(**opened, url, required_standbys, timer, findings) : opened.status();
+    if (primary.value_or(false)) {
+      // Closing ends the transaction too.
+      if (!(*opened)->busy()) (*opened)->Run(Statement("ROLLBACK"), timer.Timeout()).IgnoreError();
+      return true;
+    }
+    has_standby = has_standby || primary.ok();
+    if (!primary.ok()) causes.emplace_back(primary.status().message());
+    if (timer.expired()) break;
+  }
+  if (has_standby) return false;
+  return absl::UnavailableError(absl::StrJoin(causes, "; "));
+}
+
 }  // namespace
 
 Findings DiagnosePostgres(const PostgresUrl& url, size_t required_standbys,
@@ -280,14 +307,8 @@ Findings DiagnosePostgres(const PostgresUrl& url, size_t required_standbys,
       return findings;
     }
     host["connect_timeout"] = "2";
-    const absl::StatusOr<std::unique_ptr<Connection>> opened = Connection::Open(host);
     const absl::StatusOr<bool> primary =
-        opened.ok()
-            ? Examine(**opened, url, static_cast<int64_t>(required_standbys), timer, &findings)
-            : opened.status();
-    if (primary.value_or(false) && !(*opened)->busy()) {
-      (*opened)->Run(Statement("ROLLBACK"), timer.Timeout()).IgnoreError();  // closing ends it too
-    }
+        ExamineHost(host, url, static_cast<int64_t>(required_standbys), timer, &findings);
     if (!primary.ok()) failures.emplace_back(primary.status().message());
     if (primary.value_or(false)) ++primaries;
   }

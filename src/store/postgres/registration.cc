@@ -122,6 +122,24 @@ absl::Status Register(const Attempt& attempt, Session& session) {
   return absl::OkStatus();
 }
 
+absl::StatusOr<Session> OpenSessionAt(const Parameters& address, Attempt& attempt) {
+  attempt.connecting_since = MachineClock().Now();
+  absl::StatusOr<std::unique_ptr<Connection>> opened = Connection::Open(address);
+  attempt.connecting_since = BootTime::Infinite();
+  if (attempt.abandoned) return absl::UnavailableError("the attempt was abandoned");
+  if (!opened.ok()) return opened.status();
+  Session session{.connection = *std::move(opened), .registration = attempt.known};
+  const std::string server = session.connection->server();
+  const absl::Status status = Register(attempt, session);
+  if (status.ok()) return session;
+  return absl::UnavailableError(absl::StrCat("PostgreSQL at ", server, ": ", status.message()));
+}
+
+absl::StatusOr<std::vector<Parameters>> AddressesInTurn(const std::vector<Parameters>& hosts,
+                                                        size_t turn) {
+  return AddressesOf(hosts[turn % hosts.size()], turn / hosts.size());
+}
+
 }  // namespace
 
 std::string RowName(const KeyName& name) {
@@ -167,21 +185,15 @@ absl::StatusOr<Session> OpenSession(Attempt& attempt) {
       HostsOf(attempt.url, attempt.connect_timeout);
   if (!hosts.ok()) return hosts.status();
   std::vector<std::string> causes;
-  for (size_t i = 0; i < hosts->size(); ++i) {
+  for (size_t i = 0; i < hosts->size() && !attempt.abandoned; ++i) {
     attempt.connecting_since = MachineClock().Now();
-    absl::StatusOr<std::unique_ptr<Connection>> opened =
-        Connection::Open((*hosts)[(attempt.first_host + i) % hosts->size()]);
-    attempt.connecting_since = BootTime::Infinite();
-    if (attempt.abandoned) break;
-    if (!opened.ok()) {
-      causes.emplace_back(opened.status().message());
-      continue;
+    const auto addresses = AddressesInTurn(*hosts, attempt.first_host + i);
+    if (!addresses.ok()) causes.emplace_back(addresses.status().message());
+    for (const Parameters& address : addresses.value_or(std::vector<Parameters>())) {
+      absl::StatusOr<Session> session = OpenSessionAt(address, attempt);
+      if (session.ok() || attempt.abandoned) return session;
+      causes.emplace_back(session.status().message());
     }
-    Session session{.connection = *std::move(opened), .registration = attempt.known};
-    const std::string server = session.connection->server();
-    const absl::Status status = Register(attempt, session);
-    if (status.ok()) return session;
-    causes.push_back(absl::StrCat("PostgreSQL at ", server, ": ", status.message()));
   }
   return absl::UnavailableError(absl::StrJoin(causes, "; "));
 }
@@ -189,9 +201,12 @@ absl::StatusOr<Session> OpenSession(Attempt& attempt) {
 bool CanReplace(const PostgresUrl& url, size_t host, int64_t backend) {
   const absl::StatusOr<std::vector<Parameters>> hosts = HostsOf(url);
   if (!hosts.ok()) return false;
-  Parameters parameters = (*hosts)[host % hosts->size()];
-  parameters["connect_timeout"] = absl::StrCat(absl::ToInt64Seconds(kHostProbeTimeout));
-  const absl::StatusOr<std::unique_ptr<Connection>> opened = Connection::Open(parameters);
+  absl::StatusOr<std::unique_ptr<Connection>> opened;
+  for (Parameters& address : AddressesInTurn(*hosts, host).value_or(std::vector<Parameters>())) {
+    address["connect_timeout"] = absl::StrCat(absl::ToInt64Seconds(kHostProbeTimeout));
+    opened = Connection::Open(address);
+    if (opened.ok()) break;
+  }
   if (!opened.ok()) return false;
   // The age leaves out the quick batches of other daemons.
   const Statement question(R"(

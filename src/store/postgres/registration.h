@@ -62,7 +62,7 @@ struct Attempt {
   absl::Duration response_timeout;
   // An open connection that is used instead of a new one; may be null.
   std::unique_ptr<Connection> idle;
-  size_t first_host = 0;  // the host to try first, modulo their number
+  size_t first_host = 0;  // selects the host to try first, and then its address
   // Since when the attempt has been connecting to a host. Infinite while a host is connected.
   std::atomic<BootTime> connecting_since = BootTime::Infinite();
   std::atomic<bool> abandoned = false;

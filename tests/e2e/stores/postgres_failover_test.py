@@ -5,15 +5,18 @@ import os
 import shutil
 import signal
 import subprocess
-from contextlib import suppress
+from contextlib import closing, suppress
 
 import psycopg2
 import pytest
 
 from framework.daemon import Daemon
-from framework.doctor import assert_names
+from framework.doctor import Report, assert_names
+from framework.postgres_backup import BACKUPS
 from framework.postgres_server import PgBouncer, PostgresServer, url_of
+from framework.preload import preload
 from framework.raw_session import RawSession
+from framework.relay import Relay
 from framework.requests import Refused, outcome
 from framework.unary_client import UnaryClient
 from framework.waiting import stays, until
@@ -33,8 +36,8 @@ def standby(stack, primary):
 
 
 class Node(Daemon):
-    def __init__(self, stack, url, *options, ready=True):
-        super().__init__(url, f"--max-lease={LEASE}s", *options, ready=ready)
+    def __init__(self, stack, url, *options, **fields):
+        super().__init__(url, f"--max-lease={LEASE}s", *options, **fields)
         stack.enter_context(self)
         self.client = stack.enter_context(UnaryClient(self.address))
         self._stack = stack
@@ -322,3 +325,41 @@ def test_a_daemon_notices_that_its_own_writes_are_gone(stack, primary, loss):
     other = Node(stack, primary.url, ready=False)
     until(lambda: other.verdict("k") == "BUSY", 60, "the lock is reclaimed")
     stays(lambda: other.pauses() and hold.is_valid(), 0.5, "the grace period runs")
+
+
+@pytest.mark.parametrize("way", BACKUPS)
+def test_a_running_daemon_notices_each_kind_of_restore(stack, primary, way):
+    holder, rival = Node(stack, primary.url), Node(stack, primary.url)
+    backup = way(primary)
+    hold = holder.hold("k")
+    rival.grants()
+    holder.program.stop()
+    backup.restore()
+    rival.log.wait_for("may have lost locks")
+    assert rival.verdict("k") == "GRACE_PERIOD"
+    holder.program.go_on()
+    until(lambda: rival.verdict("k") == "BUSY", 60, "the lock is reclaimed")
+    assert hold.is_valid()
+
+
+def test_a_held_key_is_not_granted_while_a_restore_has_dropped_the_primary_keys(stack, primary):
+    holder, rival = Node(stack, primary.url), Node(stack, primary.url)
+    holder.hold("k")
+    first_steps, _, _ = primary.run("pg_dump", "--clean", primary.url).partition("DROP TABLE")
+    primary.run("psql", "--set=ON_ERROR_STOP=1", primary.url, stdin=first_steps)
+    assert not rival.client.is_granted("k")
+    rival.log.wait_for("lack their primary keys")
+
+
+@pytest.mark.parametrize("first", ["a standby", "a primary that freezes"])
+def test_the_primary_is_found_at_the_second_address_of_a_name(stack, folder, primary, standby, first):
+    front = stack.enter_context(closing(Relay(("127.0.0.1", 0), ("127.0.0.1", (standby if first == "a standby" else primary).port))))
+    stack.enter_context(closing(Relay(("127.0.0.2", front.port), ("127.0.0.1", primary.port))))
+    # Only a probe can leave the frozen address before this timeout.
+    url = f"postgresql://holdfast@localhost:{front.port}/postgres?connect_timeout={LEASE}"
+    node = Node(stack, url, env=preload(folder, "two_addresses_shim"))
+    grant = node.client.acquire("k", lease=LEASE)
+    until(lambda: Report(node).problems == {"postgres-durability": "warning"}, 60, "doctor finds one primary")
+    front.silent = True
+    assert node.grants()
+    node.client.renew(grant)

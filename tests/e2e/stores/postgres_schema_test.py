@@ -11,7 +11,7 @@ import pytest
 
 from framework.daemon import BIN, Daemon
 from framework.doctor import Report
-from framework.postgres_server import PgBouncer, PostgresServer, url_of
+from framework.postgres_server import PgBouncer, PostgresServer, program, url_of
 from framework.relay import Relay
 from framework.requests import outcome
 from framework.unary_client import UnaryClient
@@ -141,22 +141,58 @@ def test_a_daemon_polls_if_listen_fails(folder, server, stack):
     assert_hands_over(first, second)
 
 
+@pytest.fixture
+def administer(server):
+    """Runs psql as the administrator of a managed service, who is no superuser."""
+    server.sql("CREATE ROLE administrator LOGIN CREATEROLE; ALTER DATABASE postgres OWNER TO administrator")
+    (server.folder / "holdfast.sql").write_text(printed_schema())
+    return lambda script: server.run("psql", url_of(server, user="administrator"), stdin=script)
+
+
+def rotation_recipes():
+    section = MANUAL.read_text().partition("## Rotating users")[2].replace("DATABASE shop", "DATABASE postgres")
+    return re.findall(r"```sql\n(.*?)```", section, re.DOTALL)[:2]
+
+
+def test_the_manuals_commands_create_and_restore_the_schema_without_a_superuser(server, stack, administer):
+    url = url_of(server, user="administrator")
+    _, creation, restore = (block.replace(" shop\n", f" {url}\n") for block in re.findall(r"```sh\n(.*?)```", MANUAL.read_text(), re.DOTALL))
+    shell = {"cwd": server.folder, "env": {"PATH": f"{Path(BIN).resolve()}:{Path(program('psql')).parent}"}, "check": True}
+    subprocess.run(["/bin/sh", "-ec", creation], **shell)
+    administer("".join(line[2:] for line in printed_schema().splitlines() if line.startswith("--   GRANT")))
+    administer("CREATE TABLE orders ()")
+    _, client = start(stack, url_of(server, user="daemon_role"))
+    grant = client.acquire("k", lease=60)
+    subprocess.run(["/bin/sh", "-ec", restore], **shell)
+    client.renew(grant)
+    assert client.is_granted("another")
+
+
+def test_a_rotation_recipe_that_fails_changes_nothing(server, administer):
+    administer("CREATE ROLE holdfast_blue; CREATE ROLE holdfast_green")
+    for recipe in rotation_recipes():
+        with pytest.raises(AssertionError, match="already exists"):
+            administer(recipe)
+        assert server.value("SELECT to_regrole('holdfast_owner')") is None
+
+
 @pytest.mark.parametrize("schema_exists", [False, True])
-def test_a_lock_survives_a_rotation_of_users_that_follows_the_manual(folder, server, stack, schema_exists):
-    section = MANUAL.read_text().partition("## Rotating users")[2]
-    recipe = re.findall(r"```sql\n(.*?)```", section, re.DOTALL)[schema_exists].replace("DATABASE shop", "DATABASE postgres")
+def test_a_lock_survives_a_rotation_of_users_that_follows_the_manual(folder, server, stack, administer, schema_exists):
+    recipe = rotation_recipes()[schema_exists]
     user = Path(folder, "user")
     user.write_text("holdfast_blue")
     if schema_exists:
-        server.sql("CREATE ROLE holdfast_blue LOGIN; GRANT CREATE ON DATABASE postgres TO holdfast_blue")
+        administer("CREATE ROLE holdfast_blue LOGIN; GRANT holdfast_blue TO CURRENT_USER; CREATE SCHEMA holdfast AUTHORIZATION holdfast_blue")
     else:
-        server.sql(recipe.replace("\\i holdfast.sql", printed_schema()))
+        administer(recipe)
     daemon, client = start(stack, f"postgresql://127.0.0.1:{server.port}/postgres?user_file={user}")
     grant = client.acquire("k", lease=60)
     if schema_exists:
         assert Report(daemon).names("warning", "postgres-rotation", "holdfast_blue")
-        server.sql(recipe)
-    assert Report(daemon).problems == {"postgres-durability": "warning"}
+        with closing(server.connect()) as backup:
+            backup.cursor().execute("LOCK holdfast.records, holdfast.daemons IN ACCESS SHARE MODE")
+            administer(f"REVOKE holdfast_blue FROM CURRENT_USER;\n{recipe}")
+    assert Report(daemon).names("ok", "postgres-rotation", "a member of holdfast_owner")
 
     user.write_text("holdfast_green")
     server.sql("ALTER ROLE holdfast_blue NOLOGIN")
@@ -164,7 +200,8 @@ def test_a_lock_survives_a_rotation_of_users_that_follows_the_manual(folder, ser
     until(lambda: client.is_granted("another"), TIMEOUT, "the new user is granted a lock")
     client.renew(grant)
     assert Report(daemon).problems == {"postgres-durability": "warning"}
-    server.sql(printed_schema(), user="holdfast_green")  # as an upgrade does
+    server.sql(f"COMMENT ON FUNCTION holdfast.server_id IS NULL; {printed_schema()}", user="holdfast_green")  # as an upgrade does
+    assert server.sql(GUARD, grant.fencing_token) == [("written",)]
 
 
 def test_doctor_warns_if_the_timeline_is_hidden(server, stack):
