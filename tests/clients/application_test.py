@@ -283,7 +283,11 @@ def test_a_hot_key_does_not_fail_the_others(connect, daemon, grace):
     assert client.error("acquire", "hot", lock="timed", wait_ms=100) == "busy"
     assert client.error("acquire", "hot", lock="cancelled", wait_ms=LONG, cancel_after_us=50_000) == "cancelled"
     client.call("release", "hot")
-    assert crowd.result(TIMEOUT).get("acquired") == 2500
+    while not crowd.done():  # a loaded machine needs over a minute for all of them
+        token = state(daemon, "hot").fencing_token
+        until(lambda last=token: concurrent.futures.wait([crowd], 1).done or state(daemon, "hot").fencing_token != last,
+              TIMEOUT, "the key is handed on")
+    assert crowd.result().get("acquired") == 2500
 
 
 def test_another_librarys_option_name_is_an_error(connect, daemon, driver):

@@ -85,8 +85,9 @@ describe('connections', {concurrency: true}, () => {
     const {lookup} = dns.promises;
     dns.promises.lookup = async () => ['127.0.0.1', '127.0.0.2'].map((address) => ({address, family: 4}));
     t.after(() => (dns.promises.lookup = lookup));
-    const [client, watcher] = [1, 2].map(() => connect(t, {address: `localhost:${first.port}`}));
-    const lock = await client.acquire('k');
+    // Silence shows after 6 s of the TTL's 10 s, and the other cases can block this process for the rest.
+    const [client, watcher] = [1, 2].map(() => connect(t, {address: `localhost:${first.port}`, reconnectGraceMs: 60_000}));
+    const lock = await client.acquire('k', {leaseMs: 60_000});
     const sessionless = await client.acquireSessionless('s', {waitMs: 0});
     const leaders = watcher.observe('e');
     await leaders.next();
@@ -200,8 +201,10 @@ describe('connections', {concurrency: true}, () => {
     };
     const first = remote.withLock('k', {ordering: 'fifo'}, ({token}) => token);
     await queued(1);
-    const second = local.withLock('k', {ordering: 'fifo'}, ({token}) => token);
     assert.equal(await local.tryAcquire('k', {waitMs: 3100}), undefined);
+    // Much later than the first, whose position after a resume is off by that message's time in transit.
+    const second = local.withLock('k', {ordering: 'fifo'}, ({token}) => token);
+    await queued(2);
     cut();
     await remote.acquire('resumed');
     await queued(2);

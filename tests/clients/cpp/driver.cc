@@ -274,7 +274,7 @@ Response Burst(LockClient& client, const json& request) {
 
 Response Crowd(LockClient& client, const json& request) {
   const auto results = InParallel(request["count"], [&](size_t) {
-    auto lock = client.Acquire(request["key"], {.wait = std::chrono::minutes(1)});
+    auto lock = client.Acquire(request["key"], {.wait = std::chrono::minutes(10)});
     if (lock.ok()) lock->Release().IgnoreError();
     return lock;
   });

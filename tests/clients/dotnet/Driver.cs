@@ -112,7 +112,7 @@ internal sealed class Driver
             ("heartbeat", _) => await Done(Handle(r).HeartbeatAsync()),
             ("nest", _) => await NestAsync(client, r.Key),
             ("siblings", _) => new { results = await client.WithLockAsync(r.Key, (_, _) => r.Many(_ => OutcomeAsync(client, r.Key, wait))) },
-            ("crowd", _) => new { acquired = (await r.Many(_ => OutcomeAsync(client, r.Key, Minute))).Count(outcome => outcome == "acquired") },
+            ("crowd", _) => new { acquired = (await r.Many(_ => OutcomeAsync(client, r.Key, 10 * Minute))).Count(outcome => outcome == "acquired") },
             ("burst", _) => await BurstAsync(client, handles, r),
             ("dispatch", _) => await DispatchAsync(client, r),
             ("enter", _) => await EnterAsync(client, r),

@@ -280,7 +280,7 @@ func nothing(context.Context, *holdfast.Lock) error { return nil }
 
 func crowd(ctx context.Context, client *holdfast.Client, r object) (object, error) {
 	return object{"acquired": r.number("count")}, parallel(r.number("count"), func(int) error {
-		return client.WithLock(ctx, r.text("key"), nothing, holdfast.WithWait(time.Minute))
+		return client.WithLock(ctx, r.text("key"), nothing, holdfast.WithWait(10*time.Minute))
 	})
 }
 

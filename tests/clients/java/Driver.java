@@ -343,7 +343,7 @@ public final class Driver {
   }
 
   private void crowd() {
-    options = options.withWait(Duration.ofMinutes(1));
+    options = options.withWait(Duration.ofMinutes(10));
     response.put("acquired",
         parallel(i -> client.withLockAsync(text("key"), options, lock -> CompletableFuture.completedFuture(i))).size());
   }

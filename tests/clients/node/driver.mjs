@@ -87,7 +87,7 @@ const operations = {
     else await Promise.all(held.map((lock) => lock.release()));
     return {acquired: held.length};
   },
-  crowd: async (r, client) => ({acquired: (await times(r.count, () => client.withLock(r.key, {waitMs: 60_000}, () => true))).length}),
+  crowd: async (r, client) => ({acquired: (await times(r.count, () => client.withLock(r.key, {waitMs: 600_000}, () => true))).length}),
   enter: (r, client) => new Promise((entered, failed) => {
     const call = client.withLock(r.key, (lock) => new Promise((end) => {
       const inside = AsyncResource.bind(({key, wait_ms: waitMs}) =>

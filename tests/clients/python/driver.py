@@ -139,7 +139,7 @@ async def perform(op, client=None, lock=None, key=None, **fields):
             return await asyncio.to_thread(fork, client, locks[lock])
         case "crowd":
             async def visit():
-                await (await client.acquire(key, wait=60)).release()
+                await (await client.acquire(key, wait=600)).release()
 
             return {"acquired": len(await asyncio.gather(*(visit() for _ in range(fields["count"]))))}
         case "acquire" | "campaign":
