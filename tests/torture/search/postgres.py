@@ -5,14 +5,16 @@ from typing import ClassVar
 
 import psycopg2
 
+from framework.postgres_backup import BACKUPS, BaseBackup, Dump
 from framework.postgres_server import PgBouncer, PostgresServer, url_of
+from framework.waiting import boot_now
 from schedule import NotApplicable, pick
 
 
 class Postgres:
     """Replication is asynchronous, and the daemons' URL lists all three servers."""
     WEIGHTS: ClassVar = {"crash": 4, "restart": 2, "stall": 3, "drop-connections": 2, "promote": 10, "promote-stale": 4,
-                         "switchover": 3, "registrations-age": 3}
+                         "switchover": 3, "registrations-age": 3, "restore": 5}
     daemon_options: tuple[str, ...] = ()
 
     def __init__(self, _folder, timeline):
@@ -21,7 +23,7 @@ class Postgres:
         self._primary = None
         self._standbys = []
         self._servers = []  # all that there have been
-        self._stalled = False
+        self._stalled = self._restoring = False
 
     def start(self, _seed, _lease):
         # The daemons must not depend on the server's default.
@@ -36,7 +38,7 @@ class Postgres:
 
     def is_available(self):
         with suppress(psycopg2.Error):
-            return not self._stalled and not self._primary.value("SELECT pg_is_in_recovery()")
+            return not (self._stalled or self._restoring) and not self._primary.value("SELECT pg_is_in_recovery()")
         return False
 
     def heal(self):
@@ -114,6 +116,29 @@ class Postgres:
         self._primary.shut_down()
         self._hand_over(successor)
         return successor.name
+
+    def restore(self, choice):
+        """The primary goes back to a backup, after which each running daemon has written."""
+        way = pick(BACKUPS, choice)
+        self._resume()
+        backup = way(self._primary)
+        taken = self._primary.value("SELECT now()")
+        self.timeline.run(10, until=lambda: self._primary.value("SELECT min(seen_at) > %s FROM holdfast.daemons", taken))
+        self.timeline.run(1.5)
+        self._restoring = True
+        backup.restore()
+        if way is BaseBackup or (way is not Dump and self.daemon_options):  # a new daemon sees a crash, or a safe promotion
+            self.wiped_at.append(boot_now())
+        if way is not Dump:
+            self._rebuild_standbys()
+        self._restoring = False
+        return way.__name__
+
+    def _rebuild_standbys(self):
+        former, self._standbys = self._standbys, []
+        for server in former:
+            server.close()
+            self._add_standby(server.port)
 
     def _candidate(self, choice):
         return pick(self._standbys, choice)
@@ -208,6 +233,10 @@ class SynchronousPostgres(Postgres):
         self._standbys[0].go_on()
         self._blocked = False
         return f"for {seconds} s"
+
+    def _rebuild_standbys(self):
+        super()._rebuild_standbys()
+        self._primary.require(self._standbys[0])
 
     def _candidate(self, choice):
         return self._standbys[0] if self.daemon_options else super()._candidate(choice)
