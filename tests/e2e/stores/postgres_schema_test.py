@@ -157,13 +157,13 @@ def rotation_recipes():
 def test_the_manuals_commands_create_and_restore_the_schema_without_a_superuser(server, stack, administer):
     url = url_of(server, user="administrator")
     _, creation, restore = (block.replace(" shop\n", f" {url}\n") for block in re.findall(r"```sh\n(.*?)```", MANUAL.read_text(), re.DOTALL))
-    shell = {"cwd": server.folder, "env": {"PATH": f"{Path(BIN).resolve()}:{Path(program('psql')).parent}"}, "check": True}
-    subprocess.run(["/bin/sh", "-ec", creation], **shell)
+    shell = {"cwd": server.folder, "env": {"PATH": f"{Path(BIN).resolve()}:{Path(program('psql')).parent}"}}
+    subprocess.run(["/bin/sh", "-ec", creation], check=True, **shell)
     administer("".join(line[2:] for line in printed_schema().splitlines() if line.startswith("--   GRANT")))
     administer("CREATE TABLE orders ()")
     _, client = start(stack, url_of(server, user="daemon_role"))
     grant = client.acquire("k", lease=60)
-    subprocess.run(["/bin/sh", "-ec", restore], **shell)
+    subprocess.run(["/bin/sh", "-ec", restore], check=True, **shell)
     client.renew(grant)
     assert client.is_granted("another")
 
