@@ -39,6 +39,13 @@ void AddPutTo(rpc::TxnRequest* request, const std::string& key, std::string valu
   put.set_lease(lease);
 }
 
+void RewriteFenceIn(rpc::TxnRequest* request, const Fence& fence) {
+  rpc::PutRequest& put = *request->add_success()->mutable_request_put();
+  put.set_key(fence.key);
+  put.set_value(fence.value);
+  put.set_ignore_lease(true);
+}
+
 }  // namespace
 
 void AddFenceTo(rpc::TxnRequest* request, const Fence& fence) {
@@ -46,14 +53,19 @@ void AddFenceTo(rpc::TxnRequest* request, const Fence& fence) {
   compare.set_target(rpc::Compare::VALUE);
   compare.set_key(fence.key);
   compare.set_value(fence.value);
+  rpc::Compare& not_older = *request->add_compare();
+  not_older.set_target(rpc::Compare::MOD);
+  not_older.set_result(rpc::Compare::GREATER);
+  not_older.set_key(fence.key);
+  not_older.set_mod_revision(fence.revision - 1);
 }
 
-Changes::Changes(Calls* calls, Leases* leases, const KeyNames* names, Fence fence,
+Changes::Changes(Calls* calls, Leases* leases, const KeyNames* names, Fence* fence,
                  std::string event_prefix, Calls::OnBroken on_broken)
     : calls_(calls),
       leases_(leases),
       names_(names),
-      fence_(std::move(fence)),
+      fence_(*fence),
       event_prefix_(std::move(event_prefix)),
       on_broken_(std::move(on_broken)) {}
 
@@ -117,11 +129,18 @@ void Changes::Send(Batch batch) {
   for (size_t i = 0; i < batch.size(); ++i) {
     AddTo(request.add_success()->mutable_request_txn(), batch[i], i);
   }
+  // Removals go without it, so that a full etcd accepts them. A lost removal frees no key.
+  const bool stores =
+      std::ranges::any_of(batch, [](const Write& write) { return !write.change.value.empty(); });
+  if (stores) RewriteFenceIn(request.add_success()->mutable_request_txn(), fence_);
   ++in_flight_;
   calls_->Invoke(kTxn, std::move(request),
-                 [this, batch = std::move(batch)](const grpc::Status& status,
-                                                  const rpc::TxnResponse& response) mutable {
+                 [this, stores, batch = std::move(batch)](
+                     const grpc::Status& status, const rpc::TxnResponse& response) mutable {
                    --in_flight_;
+                   if (stores && status.ok() && response.succeeded()) {
+                     fence_.revision = std::max(fence_.revision, response.header().revision());
+                   }
                    OnResponse(std::move(batch), status, response);
                  });
 }
@@ -150,7 +169,7 @@ void Changes::AddTo(rpc::TxnRequest* request, const Write& write, size_t number)
 void Changes::OnResponse(Batch batch, const grpc::Status& status,
                          const rpc::TxnResponse& response) {
   if (!status.ok()) return OnRefused(std::move(batch), status);
-  if (response.succeeded() && response.responses_size() != static_cast<int>(batch.size())) {
+  if (response.succeeded() && response.responses_size() < static_cast<int>(batch.size())) {
     const grpc::Status odd(grpc::StatusCode::UNAVAILABLE, "etcd returned an incomplete response");
     OnRefused(std::move(batch), odd);
     return on_broken_(odd);

@@ -9,6 +9,10 @@
 // that, each transaction checks a fence: a key of this daemon that every new connection overwrites
 // before it reads or writes any record.
 //
+// The fence is also the daemon's witness (src/store/versioned/witness_term.h): a transaction that
+// stores a record rewrites it. Each transaction checks its revision, because behind a proxy a
+// connection outlives a restore.
+//
 // Threading: the loop's thread. No callback comes from within Commit().
 #pragma once
 
@@ -24,17 +28,18 @@ namespace holdfast::etcd {
 
 struct Fence {
   std::string key;
-  std::string value;
+  std::string value;     // the number of the connection; it sorts after those of earlier ones
+  int64_t revision = 0;  // etcd's revision of its last acknowledged write
 };
 
 // Makes `request` conditional on the fence.
 void AddFenceTo(rpc::TxnRequest* request, const Fence& fence);
-inline constexpr char kFenceGone[] = "etcd has lost what this daemon wrote when it connected";
+inline constexpr char kFenceGone[] = "etcd no longer has this daemon's last write";
 
 class Changes {
  public:
   // The pointers outlive it. `event_prefix` begins the keys of this daemon's watch events.
-  Changes(Calls* calls, Leases* leases, const KeyNames* names, Fence fence,
+  Changes(Calls* calls, Leases* leases, const KeyNames* names, Fence* fence,
           std::string event_prefix, Calls::OnBroken on_broken);
 
   void Commit(versioned::Change change, versioned::OnReply on_reply);
@@ -67,7 +72,7 @@ class Changes {
   Calls* const calls_;
   Leases* const leases_;
   const KeyNames* const names_;
-  const Fence fence_;
+  Fence& fence_;
   const std::string event_prefix_;
   const Calls::OnBroken on_broken_;
   std::deque<Write> ready_;  // to be sent

@@ -2,6 +2,7 @@
 //
 // Opens a connection: checks which cluster the member belongs to, and writes the fence (changes.h).
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -10,11 +11,6 @@
 #include "src/store/etcd/verdict.h"
 
 namespace holdfast::etcd {
-namespace {
-
-constexpr absl::Duration kFenceKept = absl::Minutes(5);  // after its last renewal
-
-}  // namespace
 
 void EtcdService::Connect(size_t turn) {
   const std::string& server = url_.servers[turn % url_.servers.size()];
@@ -28,7 +24,8 @@ void EtcdService::Connect(size_t turn) {
       std::make_unique<Connection>(server, *std::move(channel), *login, completions_.get(), clock_,
                                    [this](const grpc::Status& why) { Break(why); });
   connection_->began = clock_->Now();
-  connection_->fence = {names_.Fence(id_), absl::StrCat(absl::Hex(random_()))};
+  connection_->fence_value = absl::StrCat(absl::Hex(++attempts_, absl::kZeroPad12));
+  connection_->replaced = fence_;
   ListMembers();
   SetTimer(kRetryInterval);
 }
@@ -70,7 +67,7 @@ void EtcdService::ListMembers() {
 
 void EtcdService::GrantFenceLease() {
   rpc::LeaseGrantRequest request;
-  request.set_ttl(absl::ToInt64Seconds(kFenceKept));
+  request.set_ttl(absl::ToInt64Seconds(fence_term_.keep()));
   const auto on_response = [this](const grpc::Status& status,
                                   const rpc::LeaseGrantResponse& granted) {
     if (VerdictOn(status) == Verdict::kUnknown) return;  // the connection broke
@@ -94,15 +91,16 @@ void EtcdService::GrantFenceLease() {
 // The write is conditional on the previous fence. So a repeated request takes effect once, and a
 // late one cannot overwrite a newer fence.
 void EtcdService::WriteFence() {
-  const Fence& fence = connection_->fence;
+  const Fence& fence = connection_->replaced;
   rpc::TxnRequest request;
   rpc::Compare& compare = *request.add_compare();
   compare.set_target(rpc::Compare::MOD);
   compare.set_key(fence.key);
-  compare.set_mod_revision(fence_revision_);
+  compare.set_mod_revision(fence.revision);
+  if (fence.revision != 0) AddFenceTo(&request, fence);
   rpc::PutRequest& put = *request.add_success()->mutable_request_put();
   put.set_key(fence.key);
-  put.set_value(fence.value);
+  put.set_value(connection_->fence_value);
   put.set_lease(connection_->lease);
   request.add_failure()->mutable_request_range()->set_key(fence.key);
   const auto on_response = [this](const grpc::Status& status, const rpc::TxnResponse& response) {
@@ -113,39 +111,55 @@ void EtcdService::WriteFence() {
   connection_->calls.Invoke(kTxn, std::move(request), on_response);
 }
 
+bool EtcdService::ShowsLoss(const Fence& stored) const {
+  if (stored.revision == 0) return fence_term_.MustExist(clock_->Now());
+  // A later value is from an attempt that got no response, and that had made this check.
+  return std::tie(stored.value, stored.revision) < std::tie(fence_.value, fence_.revision);
+}
+
 void EtcdService::OnFence(const rpc::TxnResponse& response) {
-  if (response.succeeded()) {
-    fence_revision_ = response.header().revision();
-  } else {
+  Fence stored{fence_.key, connection_->fence_value, response.header().revision()};
+  if (!response.succeeded()) {
     const auto& found = response.responses(0).response_range().kvs();
-    fence_revision_ = found.empty() ? 0 : found[0].mod_revision();
-    if (found.empty() || found[0].value() != connection_->fence.value) return WriteFence();
+    stored.value = found.empty() ? "" : found[0].value();
+    stored.revision = found.empty() ? 0 : found[0].mod_revision();
   }
+  if (stored.value != connection_->fence_value) {
+    has_lost_data_ |= ShowsLoss(stored);
+    connection_->replaced = std::move(stored);
+    return WriteFence();
+  }
+  fence_ = std::move(stored);
+  fence_term_.Extend(connection_->began);
   connection_->retry = nullptr;
   const auto on_broken = [this](const grpc::Status& why) { Break(why); };
-  connection_->changes = std::make_unique<Changes>(
-      &connection_->calls, &connection_->leases, &names_, connection_->fence,
-      absl::StrCat(names_.EventPrefix(), id_, "/"), on_broken);
+  connection_->changes =
+      std::make_unique<Changes>(&connection_->calls, &connection_->leases, &names_, &fence_,
+                                absl::StrCat(names_.EventPrefix(), id_, "/"), on_broken);
   connection_->watches =
       std::make_unique<Watches>(&connection_->calls, completions_.get(), on_broken);
   WatchAudience();
 }
 
 void EtcdService::RenewFence() {
-  connection_->leases.Find(kFenceKept, [this](const grpc::Status& status, int64_t lease) {
-    if (!status.ok()) return;  // there is time for some more attempts
-    rpc::TxnRequest request;
-    AddFenceTo(&request, connection_->fence);
-    rpc::PutRequest& put = *request.add_success()->mutable_request_put();
-    put.set_key(connection_->fence.key);
-    put.set_value(connection_->fence.value);
-    put.set_lease(lease);
-    connection_->calls.Invoke(kTxn, std::move(request),
-                              [this](const grpc::Status& answer, rpc::TxnResponse& response) {
-                                if (answer.ok() && !response.succeeded())
-                                  Break({grpc::StatusCode::UNAVAILABLE, kFenceGone});
-                              });
-  });
+  connection_->leases.Find(
+      fence_term_.keep(), [this, asked = clock_->Now()](const grpc::Status& status, int64_t lease) {
+        if (!status.ok()) return;  // there is time for some more attempts
+        rpc::TxnRequest request;
+        AddFenceTo(&request, fence_);
+        rpc::PutRequest& put = *request.add_success()->mutable_request_put();
+        put.set_key(fence_.key);
+        put.set_value(fence_.value);
+        put.set_lease(lease);
+        connection_->calls.Invoke(
+            kTxn, std::move(request),
+            [this, asked](const grpc::Status& answer, rpc::TxnResponse& response) {
+              if (!answer.ok()) return;
+              if (!response.succeeded()) return Break({grpc::StatusCode::UNAVAILABLE, kFenceGone});
+              fence_.revision = std::max(fence_.revision, response.header().revision());
+              fence_term_.Extend(asked);
+            });
+      });
 }
 
 }  // namespace holdfast::etcd

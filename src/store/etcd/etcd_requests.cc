@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The store's requests: records, watch events and heartbeats. stored.h lists their etcd keys.
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -42,9 +43,12 @@ void EtcdService::Read(const KeyName& name, OnReply on_reply) {
   request.set_key(names_.Record(name));
   connection_->calls.Invoke(
       kRange, std::move(request),
-      [on_reply = WithAge(std::move(on_reply))](const grpc::Status& status,
-                                                rpc::RangeResponse& response) {
+      [this, on_reply = WithAge(std::move(on_reply))](const grpc::Status& status,
+                                                      rpc::RangeResponse& response) {
         if (!status.ok()) return on_reply(Failed(status));
+        for (const rpc::KeyValue& record : response.kvs()) {
+          newest_read_ = std::max(newest_read_, record.mod_revision());
+        }
         on_reply({.now = SnapshotOf(response.kvs(), response.header().revision())});
       });
 }

@@ -16,7 +16,7 @@ namespace etcd {
 namespace {
 
 // This also keeps the login token alive, which etcd drops after 5 idle minutes.
-constexpr absl::Duration kFenceRenewal = absl::Minutes(1);
+constexpr absl::Duration kFenceRenewal = versioned::kWitnessRenewal;
 constexpr absl::Duration kRevisionPoll = absl::Seconds(1);
 constexpr int kMaxLostLeases = 3;
 
@@ -45,6 +45,8 @@ EtcdService::EtcdService(EtcdUrl url, const EtcdServiceOptions& options, uv_loop
       id_(absl::StrCat(absl::Hex(random_()), absl::Hex(random_()))),
       queue_(options.queue),
       pin_(url_.servers.size(), ClusterPin::Replacement::kRefuse),
+      fence_{names_.Fence(id_), ""},
+      fence_term_(options.max_lease),
       reconnector_({.response_timeout = ResponseTimeout(options.max_lease),
                     .servers = url_.servers.size(),
                     .random = random_},
@@ -96,7 +98,8 @@ void EtcdService::OnTimer() {
     if (connection_->retry != nullptr) connection_->retry();
     return SetTimer(std::max(kRetryInterval, (clock_->Now() - connection_->began) / 8));
   }
-  if (clock_->Now() >= renew_fence_at_) {
+  // A fence that is newer than a record shows the loss of that record too.
+  if (std::exchange(newest_read_, 0) > fence_.revision || clock_->Now() >= renew_fence_at_) {
     renew_fence_at_ = clock_->Now() + kFenceRenewal;
     RenewFence();
   }
@@ -107,7 +110,7 @@ void EtcdService::OnTimer() {
 
 void EtcdService::ReadRevision() {
   rpc::RangeRequest request;
-  request.set_key(connection_->fence.key);
+  request.set_key(fence_.key);
   connection_->calls.Invoke(kRange, std::move(request),
                             [this](const grpc::Status& status, rpc::RangeResponse& response) {
                               if (status.ok())
@@ -121,7 +124,7 @@ void EtcdService::Up() {
   why_down_.clear();
   renew_fence_at_ = clock_->Now() + kFenceRenewal;
   SetTimer(kRevisionPoll);
-  listener_->OnRevision(RecordRevision(fence_revision_), /*replaced=*/false);
+  listener_->OnRevision(RecordRevision(fence_.revision), std::exchange(has_lost_data_, false));
   listener_->OnServiceUp(absl::StrCat("etcd at ", connection_->server));
 }
 

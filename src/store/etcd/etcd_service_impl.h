@@ -26,6 +26,7 @@
 #include "src/store/etcd/watches.h"
 #include "src/store/reconnector.h"
 #include "src/store/versioned/audience.h"
+#include "src/store/versioned/witness_term.h"
 
 namespace holdfast::etcd {
 
@@ -74,7 +75,8 @@ class EtcdService final : public versioned::RecordService, private Reconnector::
     BootTime began;
     size_t members = 1;  // voting members
     int64_t lease = 0;   // the fence's first lease
-    Fence fence;
+    std::string fence_value;
+    Fence replaced;  // what it expects to overwrite
     // Null until the fence is written.
     std::unique_ptr<Changes> changes;
     std::unique_ptr<Watches> watches;
@@ -96,6 +98,8 @@ class EtcdService final : public versioned::RecordService, private Reconnector::
   void GrantFenceLease();
   void WriteFence();
   void OnFence(const rpc::TxnResponse& response);
+  // Whether the stored fence shows that an acknowledged write is gone. Revision 0: there is none.
+  bool ShowsLoss(const Fence& stored) const;
   void RenewFence();
 
   // ---- etcd_service.cc
@@ -138,7 +142,12 @@ class EtcdService final : public versioned::RecordService, private Reconnector::
   ClusterPin pin_;                          // keeps this daemon on one etcd cluster
   uint64_t cluster_id_ = 0;                 // the last one that the pin accepted
   BootTime renew_fence_at_;
-  int64_t fence_revision_ = 0;  // etcd's revision of the last fence that is known
+  uint64_t attempts_ = 0;
+  Fence fence_;  // as last acknowledged
+  versioned::WitnessTerm fence_term_;
+  int64_t newest_read_ =
+      0;  // etcd's revision of the newest record that was read since the last poll
+  bool has_lost_data_ = false;  // and the listener has not been notified yet
   bool up_ = false;
   Reconnector reconnector_;
   std::string why_down_ = "not connected yet";

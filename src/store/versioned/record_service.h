@@ -123,7 +123,7 @@ class ServiceListener {
   virtual ~ServiceListener() = default;
   // Comes right before OnServiceUp, from a service whose data can be restored or replaced.
   // `revision`: of a write that the new connection has just made. `replaced`: the service knows
-  // that this is other data.
+  // that this is other data, or that an acknowledged write is gone (witness_term.h).
   virtual void OnRevision(int64_t /*revision*/, bool /*replaced*/) {}
   // Comes right before OnServiceUp, from a service that detects losses by itself: what this daemon
   // wrote or saw may be gone. `why` is for the log.

@@ -63,7 +63,7 @@ class VersionedStore final : public Store, public ServiceListener {
 
   void OnRevision(int64_t revision, bool replaced) override;
   void OnDataLost(const std::string& why) override;
-  void OnProgress(int64_t revision) override { progress_ = revision; }
+  void OnProgress(int64_t revision) override { progress_ = std::max(progress_, revision); }
   void OnServiceUp(const std::string& detail) override;
   void OnServiceDown(const std::string& detail) override;
   void OnRecordChanged(const KeyName& name, Snapshot now) override;
@@ -250,9 +250,9 @@ void VersionedStore::Handle(uint64_t id, const WatchOp& op) {
 void VersionedStore::OnRevision(int64_t revision, bool replaced) {
   const int64_t before = std::max(runner_.ExchangeRevision(revision), std::exchange(progress_, 0));
   if (revision > before && !replaced) return;
-  OnDataLost(
-      absl::StrCat("has lost data: ", replaced ? "it was recreated" : "its revision has decreased",
-                   ". Grants pause for --max-lease, and fencing tokens can repeat"));
+  OnDataLost(absl::StrCat(
+      "has lost data: ", replaced ? "it was restored or recreated" : "its revision has decreased",
+      ". Grants pause for --max-lease, and fencing tokens can repeat"));
 }
 
 void VersionedStore::OnDataLost(const std::string& why) {

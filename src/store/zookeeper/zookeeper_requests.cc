@@ -69,7 +69,7 @@ void ZooKeeperService::Send(Session* session, const WritePtr& write) {
   }
   const size_t event_step = transaction.steps.size();
   const bool has_event = !change.news.empty() && publisher_->Attach(change.news, &transaction);
-  Run(session, transaction, [=, this](const Outcome& outcome) {
+  Run(session, std::move(transaction), [=, this](const Outcome& outcome) {
     if (has_event && !IsUnreachable(outcome.code) &&
         !publisher_->Complete(write->change.news.size(), event_step, outcome)) {
       return Send(session, write);  // now without the event

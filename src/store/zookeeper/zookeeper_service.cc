@@ -40,6 +40,7 @@ ZooKeeperService::ZooKeeperService(const ZooKeeperUrl& url, const ZooKeeperServi
       random_(options.random),
       upkeep_interval_(options.upkeep_interval),
       pin_(url.servers.size(), ClusterPin::Replacement::kAccept),
+      witness_(&paths_, clock_, options.max_lease),
       connection_({.url = url,
                    .response_timeout = ResponseTimeout(options.max_lease),
                    .clock = options.clock,
@@ -58,7 +59,7 @@ absl::Status ZooKeeperService::Start(versioned::ServiceListener* listener) {
 
 void ZooKeeperService::Stop() {
   stopped_ = true;
-  up_ = false;
+  if (std::exchange(up_, false)) witness_.Remove(connection_.session());
   upkeep_.Stop();
   late_flush_.Stop();
   deferral_.Stop();
@@ -80,6 +81,7 @@ void ZooKeeperService::Open(bool made_folders) {
   fence_ = absl::StrCat(paths_.Fences(), "/", NewId());
   session->Create(fence_, ZOO_EPHEMERAL,
                   [opening](Answer answer) { opening->fence = std::move(answer); });
+  witness_.Read(session, [opening](Answer answer) { opening->witness = std::move(answer); });
   session->Get(kEnsembleConfig, false,
                [opening](const Answer& answer) { opening->members = CountVoters(answer.data); });
   const std::vector<std::string> folders = paths_.Folders();
@@ -109,17 +111,26 @@ void ZooKeeperService::OnOpened(const Opening& opening, bool made_folders) {
       pin_.Judge(connection_.server(), opening.data_id, opening.members);
   if (verdict == ClusterPin::Verdict::kRefuse)
     return session->Break(pin_.WhyRefused(connection_.server()));
+  if (verdict == ClusterPin::Verdict::kUseReplacement) witness_.NoteLoss();
+  const auto on_resumed = [this, session, revision = fence.stat.czxid](int code) {
+    if (code == ZOK) return Up(revision);
+    if (!IsUnreachable(code)) session->Break(Failed(code).failure.message);
+  };
+  witness_.Resume(session, opening.witness, NewId(), on_resumed);
+}
+
+void ZooKeeperService::Up(int64_t revision) {
   old_fence_.clear();
   connection_.Healthy();
   up_ = true;
-  publisher_.emplace(session, &paths_, clock_);
+  publisher_.emplace(connection_.session(), &paths_, clock_);
   WriteClock();
   reported_reasons_.clear();
   ages_ = {};
-  ages_.Note(fence.stat.czxid, clock_->Now());
+  ages_.Note(revision, clock_->Now());
   ReadListeners();
   upkeep_.Start(absl::ZeroDuration());
-  listener_->OnRevision(fence.stat.czxid, verdict == ClusterPin::Verdict::kUseReplacement);
+  listener_->OnRevision(revision, witness_.TakeLoss());
   listener_->OnServiceUp(absl::StrCat("ZooKeeper at ", connection_.server()));
 }
 
@@ -184,9 +195,9 @@ void ZooKeeperService::SendQueued(Session* session) {
   for (const Request& read : reads) read(session);
 }
 
-void ZooKeeperService::Run(Session* session, const Transaction& transaction, OnOutcome on_outcome) {
+void ZooKeeperService::Run(Session* session, Transaction transaction, OnOutcome on_outcome) {
   caught_up_ = true;
-  session->Run(transaction, std::move(on_outcome));
+  witness_.Run(session, std::move(transaction), std::move(on_outcome));
 }
 
 // A server responds to reads from its own copy, which may be stale. A transaction, even a failing
@@ -229,6 +240,7 @@ void ZooKeeperService::OnUpkeep() {
   // The jitter keeps daemons that started together from running in step.
   const double part = static_cast<double>(random_() % 1024) / 1023.0;
   upkeep_.Start(upkeep_interval_ * (0.5 + part));
+  if (witness_.needs_renewal()) CatchUp(connection_.session());
   ReadClock();
   publisher_->Maintain();
   DeleteExpiredRecords();

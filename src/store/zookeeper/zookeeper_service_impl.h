@@ -25,6 +25,7 @@
 #include "src/store/zookeeper/listing.h"
 #include "src/store/zookeeper/paths.h"
 #include "src/store/zookeeper/revision_ages.h"
+#include "src/store/zookeeper/witness.h"
 #include "src/store/zookeeper/zookeeper_service.h"
 
 namespace holdfast::zookeeper {
@@ -75,6 +76,7 @@ class ZooKeeperService final : public versioned::RecordService, private Connecti
   // What a new session finds out.
   struct Opening {
     Answer fence;  // the code is also that of the first folder that cannot be read
+    Answer witness = {.code = ZNONODE};
     bool old_fence_is_gone = true;
     size_t members = 1;
     std::string data_id;  // differs between ensembles, and after the folders are recreated
@@ -86,9 +88,10 @@ class ZooKeeperService final : public versioned::RecordService, private Connecti
   void OnNodeChanged(const std::string& path) override;
   void Open(bool made_folders);
   void OnOpened(const Opening& opening, bool made_folders);
+  void Up(int64_t revision);
   void MakeFolders();
   void SendQueued(Session* session);
-  void Run(Session* session, const Transaction& transaction, OnOutcome on_outcome);
+  void Run(Session* session, Transaction transaction, OnOutcome on_outcome);
   // Ensures that the session's later reads see every write that is committed by now.
   void CatchUp(Session* session);
   // Ends the session, because its fence is gone or about to be.
@@ -125,6 +128,7 @@ class ZooKeeperService final : public versioned::RecordService, private Connecti
   const absl::Duration upkeep_interval_;
   versioned::ServiceListener* listener_ = nullptr;
   ClusterPin pin_;  // keeps this daemon on one ensemble
+  Witness witness_;
   Connection connection_;
   UvTimer upkeep_;
   UvTimer late_flush_;
