@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/hash/hash.h"
 #include "absl/strings/str_cat.h"
 #include "src/store/etcd/stored.h"
 #include "src/store/etcd/verdict.h"
@@ -82,19 +83,23 @@ void Changes::Publish(std::string news, OnReply on_reply) {
 
 void Changes::FindLease(Write write) {
   const versioned::Change& change = write.change;
+  Leases::RecordId record = absl::HashOf(change.name);
+  if (change.value.empty()) leases_->Detach(std::exchange(record, 0));
   if (change.value.empty() && change.news.empty()) return ready_.push_back(std::move(write));
   absl::Duration keep = change.value.empty() ? kEventsKept : change.keep;
   if (change.renews() && calls_->slow()) keep = std::max(keep, kRenewalKeptIfSlow);
-  write.lease = leases_->Cached(keep);
+  write.lease = leases_->Cached(keep, record);
   write.lease_age = leases_->AgeFor(keep);
   if (write.lease != 0) return ready_.push_back(std::move(write));
-  leases_->Find(keep,
-                [this, keep, write = std::move(write)](const grpc::Status& status, int64_t lease) {
-                  if (!status.ok()) return write.on_reply(NotDone(status));
-                  ready_.push_back(write);
-                  ready_.back().lease = lease;
-                  ready_.back().lease_age = leases_->AgeFor(keep);
-                });
+  leases_->Find(
+      keep,
+      [this, keep, write = std::move(write)](const grpc::Status& status, int64_t lease) {
+        if (!status.ok()) return write.on_reply(NotDone(status));
+        ready_.push_back(write);
+        ready_.back().lease = lease;
+        ready_.back().lease_age = leases_->AgeFor(keep);
+      },
+      record);
 }
 
 Changes::Batch Changes::NextBatch() {

@@ -20,9 +20,9 @@ void EtcdService::Connect(size_t turn) {
     return Down(std::string((channel.ok() ? login.status() : channel.status()).message()),
                 /*was_up=*/false);
   }
-  connection_ =
-      std::make_unique<Connection>(server, *std::move(channel), *login, completions_.get(), clock_,
-                                   [this](const grpc::Status& why) { Break(why); });
+  connection_ = std::make_unique<Connection>(server, *std::move(channel), *login,
+                                             !url_.cert_file.empty(), completions_.get(), clock_,
+                                             [this](const grpc::Status& why) { Break(why); });
   connection_->began = clock_->Now();
   connection_->fence_value = absl::StrCat(absl::Hex(++attempts_, absl::kZeroPad12));
   connection_->replaced = fence_;

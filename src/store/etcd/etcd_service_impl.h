@@ -60,10 +60,11 @@ class EtcdService final : public versioned::RecordService, private Reconnector::
   // A connection to one member, from the attempt until it breaks.
   struct Connection {
     Connection(std::string to, std::shared_ptr<grpc::Channel> channel, Login login,
-               Completions* completions, const Clock* clock, const Calls::OnBroken& on_broken)
+               bool has_certificate, Completions* completions, const Clock* clock,
+               const Calls::OnBroken& on_broken)
         : server(std::move(to)),
           calls(std::move(channel), completions, std::move(login), clock, on_broken),
-          leases(&calls, clock),
+          leases(&calls, clock, calls.has_login() || has_certificate),
           ages(&calls, clock) {}
     const std::string server;
     Calls calls;

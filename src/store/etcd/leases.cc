@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <utility>
+#include <vector>
 
 #include "src/store/etcd/stored.h"
 
@@ -19,6 +20,8 @@ constexpr absl::Duration kLongestUse = absl::Minutes(1);
 constexpr int64_t kLongestOftenReplaced = 512;
 // The longest expected time from choosing a lease until etcd applies the write.
 constexpr absl::Duration kMaxTransit = absl::Seconds(5);
+// The next lease is requested at half of this, so that a steady load does not wait for it.
+constexpr size_t kMaxRecordsPerLease = 256;
 
 int64_t BucketFor(absl::Duration keep) {
   int64_t seconds = kShortest;
@@ -28,26 +31,47 @@ int64_t BucketFor(absl::Duration keep) {
 
 }  // namespace
 
-int64_t Leases::Cached(absl::Duration keep) {
+int64_t Leases::Cached(absl::Duration keep, RecordId record) {
   const int64_t seconds = BucketFor(keep);
-  const Bucket& bucket = buckets_[seconds];
+  Bucket& bucket = buckets_[seconds];
   const BootTime now = clock_->Now();
-  if (bucket.lease == 0 || now >= bucket.good_until) return 0;
-  if (now >= bucket.renew_at && !bucket.requesting) Grant(seconds);
+  const size_t records = bucket.records.size();
+  if (bucket.lease == 0 || now >= bucket.good_until || records >= kMaxRecordsPerLease) return 0;
+  const bool is_due = now >= bucket.renew_at || records >= kMaxRecordsPerLease / 2;
+  if (is_due && bucket.requests == 0) Grant(seconds);
+  if (has_user_) bucket.records.insert(record);
   return bucket.lease;
 }
 
-void Leases::Find(absl::Duration keep, OnLease on_lease) {
-  if (const int64_t lease = Cached(keep); lease != 0) return on_lease(grpc::Status::OK, lease);
+void Leases::Find(absl::Duration keep, OnLease on_lease, RecordId record) {
+  if (const int64_t lease = Cached(keep, record); lease != 0)
+    return on_lease(grpc::Status::OK, lease);
   const int64_t seconds = BucketFor(keep);
   Bucket& bucket = buckets_[seconds];
-  bucket.waiting.push_back(std::move(on_lease));
-  if (!bucket.requesting) Grant(seconds);
+  bucket.waiting.emplace_back(record, std::move(on_lease));
+  const bool needs_more =
+      has_user_ && bucket.waiting.size() > bucket.requests * kMaxRecordsPerLease;
+  if (bucket.requests == 0 || needs_more) Grant(seconds);
+}
+
+void Leases::Detach(RecordId record) {
+  for (auto& [seconds, bucket] : buckets_) bucket.records.erase(record);
+}
+
+void Leases::ServeWaiting(Bucket& bucket, const grpc::Status& status) const {
+  std::vector<OnLease> served;
+  while (!bucket.waiting.empty() && (!has_user_ || served.size() < kMaxRecordsPerLease)) {
+    auto& [record, on_lease] = bucket.waiting.front();
+    if (has_user_ && status.ok()) bucket.records.insert(record);
+    served.push_back(std::move(on_lease));
+    bucket.waiting.pop_front();
+  }
+  const int64_t lease = bucket.lease;
+  for (const OnLease& on_lease : served) on_lease(status, lease);
 }
 
 void Leases::Grant(int64_t seconds) {
-  Bucket& bucket = buckets_[seconds];
-  bucket.requesting = true;
+  ++buckets_[seconds].requests;
   // The TTL starts when etcd grants the lease, by a clock that may run a little faster than ours.
   absl::Duration used_for = std::min(absl::Seconds(seconds) / 4, kMaxLeaseAge);
   if (seconds <= kLongestOftenReplaced) used_for = std::min(used_for, kLongestUse);
@@ -60,15 +84,15 @@ void Leases::Grant(int64_t seconds) {
                  [this, seconds, used_for, asked](const grpc::Status& status,
                                                   rpc::LeaseGrantResponse& response) {
                    Bucket& granted = buckets_[seconds];
-                   granted.requesting = false;
+                   --granted.requests;
                    if (status.ok()) {
                      granted.lease = response.id();
+                     granted.records.clear();
                      granted.requested = asked;
                      granted.good_until = asked + used_for;
                      granted.renew_at = asked + used_for / 2;
                    }
-                   const int64_t lease = granted.lease;
-                   for (const OnLease& fn : std::exchange(granted.waiting, {})) fn(status, lease);
+                   ServeWaiting(granted, status);
                  });
 }
 
