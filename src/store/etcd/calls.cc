@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/store/etcd/calls.h"
 
+#include <grpc/support/time.h>
+
 #include <algorithm>
 
 #include "src/store/etcd/verdict.h"
@@ -11,6 +13,7 @@ namespace {
 
 constexpr int kMaxLogins = 2;  // for one call
 constexpr absl::Duration kSlowFor = absl::Minutes(1);
+constexpr absl::Duration kLeaderTimeout = absl::Seconds(1);  // plus two round trips
 
 }  // namespace
 
@@ -58,13 +61,19 @@ void Calls::Send(Call* call) {
 }
 
 std::optional<BootTime> Calls::WaitingSince() const {
-  if (in_flight_.empty()) return std::nullopt;
-  return std::ranges::min(in_flight_, {}, &Call::sent)->sent;
+  std::optional<BootTime> oldest;
+  for (const Call* const call : in_flight_) {
+    if (!call->forwarded) oldest = std::min(oldest.value_or(call->sent), call->sent);
+  }
+  return oldest;
 }
 
 void Calls::Prepare(Call* call) const {
   call->context.emplace();
   AddTokenTo(&*call->context);
+  if (!call->forwarded) return;
+  const absl::Duration timeout = kLeaderTimeout + 2 * last_round_trip_;
+  call->context->set_deadline(gpr_time_from_nanos(absl::ToInt64Nanoseconds(timeout), GPR_TIMESPAN));
 }
 
 void Calls::AddTokenTo(grpc::ClientContext* context) const {
@@ -73,13 +82,16 @@ void Calls::AddTokenTo(grpc::ClientContext* context) const {
 
 void Calls::OnComplete(Call* call) {
   const Verdict verdict = VerdictOn(call->status);
-  if (verdict == Verdict::kUnknown) return on_broken_(call->status);
+  if (verdict == Verdict::kUnknown && !call->forwarded) return on_broken_(call->status);
   if (cluster_id_ != 0 && call->cluster_id() != 0 && call->cluster_id() != cluster_id_) {
     return on_broken_({grpc::StatusCode::UNAVAILABLE, "the response came from another cluster"});
   }
   in_flight_.erase(call);
-  last_response_at_ = clock_->Now();
-  if (last_response_at_ - call->sent > kSlowResponse) slow_until_ = last_response_at_ + kSlowFor;
+  if (!call->forwarded) {
+    last_response_at_ = clock_->Now();
+    last_round_trip_ = last_response_at_ - call->sent;
+    if (last_round_trip_ > kSlowResponse) slow_until_ = last_response_at_ + kSlowFor;
+  }
   if (verdict == Verdict::kTokenRefused && has_login() && call->refused_tokens++ < kMaxLogins) {
     waiting_.push_front(call);
     return LogIn();

@@ -35,6 +35,9 @@ inline constexpr size_t kMaxInFlight = 512;
 template <class Request, class Response>
 struct Method {
   const char* path;
+  // The member passes the call on to the leader, which can stall while the cluster serves, as in a
+  // defragmentation. Such a call has a deadline, and its failure says nothing about the connection.
+  bool forwarded = false;
 };
 inline constexpr Method<rpc::RangeRequest, rpc::RangeResponse> kRange{"/etcdserverpb.KV/Range"};
 inline constexpr Method<rpc::PutRequest, rpc::PutResponse> kPut{"/etcdserverpb.KV/Put"};
@@ -44,7 +47,7 @@ inline constexpr Method<rpc::TxnRequest, rpc::TxnResponse> kTxn{"/etcdserverpb.K
 inline constexpr Method<rpc::LeaseGrantRequest, rpc::LeaseGrantResponse> kLeaseGrant{
     "/etcdserverpb.Lease/LeaseGrant"};
 inline constexpr Method<rpc::LeaseTimeToLiveRequest, rpc::LeaseTimeToLiveResponse> kLeaseTimeToLive{
-    "/etcdserverpb.Lease/LeaseTimeToLive"};
+    "/etcdserverpb.Lease/LeaseTimeToLive", /*forwarded=*/true};
 inline constexpr Method<rpc::AuthenticateRequest, rpc::AuthenticateResponse> kAuthenticate{
     "/etcdserverpb.Auth/Authenticate"};
 inline constexpr Method<rpc::MemberListRequest, rpc::MemberListResponse> kMemberList{
@@ -79,7 +82,7 @@ class Calls {
   // From now on, a response from another cluster breaks the connection.
   void ExpectCluster(uint64_t id) { cluster_id_ = id; }
 
-  // When the oldest call in flight was sent. Calls have no deadline of their own.
+  // When the oldest call in flight was sent, apart from forwarded ones.
   std::optional<BootTime> WaitingSince() const;
   BootTime last_response_at() const { return last_response_at_; }
   // Whether a call has lately taken long.
@@ -106,6 +109,7 @@ class Calls {
     Completions* completions = nullptr;
     Calls* calls = nullptr;  // null: the response is no longer wanted
     std::optional<grpc::ClientContext> context;
+    bool forwarded = false;
     bool in_flight = false;
     grpc::Status status;
     BootTime sent;
@@ -128,6 +132,7 @@ class Calls {
   const Clock* const clock_;
   const OnBroken on_broken_;
   BootTime last_response_at_;
+  absl::Duration last_round_trip_;
   BootTime slow_until_;
   std::string token_;
   uint64_t cluster_id_ = 0;  // 0: any
@@ -175,6 +180,7 @@ void Calls::Invoke(const Method<Request, Response>& method, Request request,
                    std::type_identity_t<OnResponse<Response>> on_response) {
   waiting_.push_back(Take(std::make_unique<CallOf<Request, Response>>(
       method.path, std::move(request), std::move(on_response))));
+  waiting_.back()->forwarded = method.forwarded;
   SendWaiting();
 }
 
