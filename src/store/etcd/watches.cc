@@ -4,6 +4,7 @@
 #include <grpcpp/client_context.h>
 #include <grpcpp/support/async_stream.h>
 
+#include <algorithm>
 #include <deque>
 #include <functional>
 #include <memory>
@@ -141,9 +142,21 @@ void WatchStream::OnFinished(bool /*ok*/) { listener_.on_end(status_); }
 
 // etcd checks the login token when a watch is created, and a stream keeps its first token. So each
 // new token gets a new stream, and an old stream is closed with its last watch.
+//
+// etcd's grpc-proxy numbers watches itself, from 0, and confirms them in any order. So watches are
+// created one at a time, unless the first confirmation has the id that was requested.
 struct Watches::Lane {
+  void Cancel(int64_t server_id) const {
+    rpc::WatchRequest request;
+    request.mutable_cancel_request()->set_watch_id(server_id);
+    stream->Send(std::move(request));
+  }
+
   WatchStream::Ptr stream;
-  std::deque<int64_t> beginning;  // unconfirmed watch ids, in the order of etcd's confirmations
+  std::optional<bool> keeps_ids;
+  std::deque<int64_t> unsent;                       // watch ids
+  std::deque<int64_t> beginning;                    // sent and unconfirmed
+  absl::flat_hash_map<int64_t, int64_t> confirmed;  // watch ids, by the server's ids
 };
 
 Watches::Watches(Calls* calls, Completions* completions, Calls::OnBroken on_broken)
@@ -177,9 +190,7 @@ void Watches::Remove(int64_t number) {
   const WatchPtr watch = it->second;
   by_number_.erase(it);
   if (watch->lane == nullptr) return;  // waits for a token
-  rpc::WatchRequest request;
-  request.mutable_cancel_request()->set_watch_id(watch->id);
-  watch->lane->stream->Send(std::move(request));
+  if (watch->server_id.has_value()) watch->lane->Cancel(*watch->server_id);
   Leave(watch);
 }
 
@@ -190,20 +201,32 @@ void Watches::Begin(const WatchPtr& watch) {
   watch->early.clear();
   watch->lane = lane_;
   by_id_[watch->id] = watch;
-  lane_->beginning.push_back(watch->id);
-  // No start revision is set. Any write to another key would put it in the past, and etcd would
-  // then deliver the first changes up to 100 ms late.
-  rpc::WatchRequest request;
-  rpc::WatchCreateRequest& create = *request.mutable_create_request();
-  create.set_key(watch->target.key);
-  create.set_range_end(watch->target.end);
-  create.set_watch_id(watch->id);
-  lane_->stream->Send(std::move(request));
-  Read(watch);
+  lane_->unsent.push_back(watch->id);
+  SendCreations(*lane_);
+}
+
+void Watches::SendCreations(Lane& lane) {
+  while (!lane.unsent.empty() && (lane.beginning.empty() || lane.keeps_ids.value_or(false))) {
+    const WatchPtr watch = Find(lane.unsent.front());
+    lane.unsent.pop_front();
+    if (watch == nullptr) continue;
+    lane.beginning.push_back(watch->id);
+    // No start revision is set. Any write to another key would put it in the past, and etcd would
+    // then deliver the first changes up to 100 ms late.
+    rpc::WatchRequest request;
+    rpc::WatchCreateRequest& create = *request.mutable_create_request();
+    create.set_key(watch->target.key);
+    create.set_range_end(watch->target.end);
+    create.set_watch_id(watch->id);
+    lane.stream->Send(std::move(request));
+    Read(watch);
+  }
 }
 
 void Watches::Leave(const WatchPtr& watch) {
   by_id_.erase(watch->id);
+  if (watch->server_id.has_value()) watch->lane->confirmed.erase(*watch->server_id);
+  watch->server_id.reset();
   std::shared_ptr<Lane> lane = std::exchange(watch->lane, nullptr);
   // The lane may be on the call stack, so it is destroyed later.
   if (lane.use_count() == 1) completions_->Post([lane] {});
@@ -216,7 +239,10 @@ Watches::WatchPtr Watches::Find(int64_t id) const {
 
 void Watches::OnResponse(Lane& lane, const rpc::WatchResponse& response) {
   if (response.created()) return OnBegun(lane, response);
-  const WatchPtr watch = Find(response.watch_id());
+  const auto confirmed = lane.confirmed.find(response.watch_id());
+  if (confirmed == lane.confirmed.end()) return;
+  const int64_t id = confirmed->second;
+  const WatchPtr watch = Find(id);
   if (watch == nullptr) return;
   if (response.canceled()) {
     // etcd has compacted changes that this watch had not seen.
@@ -224,17 +250,31 @@ void Watches::OnResponse(Lane& lane, const rpc::WatchResponse& response) {
     return Begin(watch);
   }
   for (const rpc::Event& event : response.events()) {
-    if (Find(response.watch_id()) == nullptr) return;
+    if (Find(id) == nullptr) return;
     OnEvent(*watch, event);
   }
 }
 
 void Watches::OnBegun(Lane& lane, const rpc::WatchResponse& response) {
   if (lane.beginning.empty()) return;
-  const WatchPtr watch = Find(lane.beginning.front());
-  lane.beginning.pop_front();
+  const int64_t server_id = response.watch_id();
+  auto asked = lane.beginning.begin();
+  bool accepted = !response.canceled();
+  if (accepted && !lane.keeps_ids.has_value()) lane.keeps_ids = server_id == *asked;
+  if (accepted && lane.keeps_ids.value_or(false)) {
+    // A refusal has no id. If one has overtaken this response, it was meant for another watch.
+    const auto same = std::ranges::find(lane.beginning, server_id);
+    accepted = same != lane.beginning.end();
+    if (accepted) asked = same;
+  }
+  const WatchPtr watch = Find(*asked);
+  lane.beginning.erase(asked);
+  if (!response.canceled() && (!accepted || watch == nullptr)) lane.Cancel(server_id);
+  SendCreations(lane);
   if (watch == nullptr) return;
-  if (!response.canceled()) {
+  if (accepted) {
+    watch->server_id = server_id;
+    lane.confirmed[server_id] = watch->id;
     watch->begun = response.header().revision();
     return DeliverRead(watch);
   }

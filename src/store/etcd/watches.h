@@ -52,7 +52,8 @@ class Watches {
   struct Lane;
   struct Watch {
     int64_t number = 0;
-    int64_t id = 0;  // etcd's id, which changes when the watch starts again
+    int64_t id = 0;                    // changes when the watch starts again
+    std::optional<int64_t> server_id;  // on its lane, once the server has confirmed it
     Target target;
     Listener listener;
     std::shared_ptr<Lane> lane;
@@ -68,6 +69,7 @@ class Watches {
 
   void OpenLane();
   void Begin(const WatchPtr& watch);
+  void SendCreations(Lane& lane);
   void Leave(const WatchPtr& watch);
   void OnResponse(Lane& lane, const rpc::WatchResponse& response);
   void OnBegun(Lane& lane, const rpc::WatchResponse& response);
