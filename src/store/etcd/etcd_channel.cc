@@ -4,6 +4,7 @@
 #include <grpcpp/create_channel.h>
 #include <grpcpp/security/credentials.h>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "src/base/pem.h"
 #include "src/store/url.h"
@@ -38,7 +39,8 @@ absl::StatusOr<std::shared_ptr<grpc::ChannelCredentials>> Credentials(const Etcd
 }  // namespace
 
 absl::StatusOr<std::shared_ptr<grpc::Channel>> MakeChannel(const EtcdUrl& url,
-                                                           const std::string& server) {
+                                                           const std::string& server,
+                                                           const std::string& address) {
   const auto credentials = Credentials(url);
   if (!credentials.ok()) return credentials.status();
   grpc::ChannelArguments arguments;
@@ -49,7 +51,14 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> MakeChannel(const EtcdUrl& url,
   arguments.SetInt(GRPC_ARG_ENABLE_RETRIES, 0);
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
   arguments.SetMaxReceiveMessageSize(kMaxResponseBytes);
-  return grpc::CreateCustomChannel(absl::StrCat("dns:///", server), *credentials, arguments);
+  std::string target = absl::StrCat("dns:///", server);
+  if (!address.empty()) {
+    arguments.SetString(GRPC_ARG_DEFAULT_AUTHORITY, server);  // TLS still verifies the name
+    const std::string port = server.substr(server.rfind(':'));
+    target = absl::StrContains(address, ':') ? absl::StrCat("ipv6:[", address, "]", port)
+                                             : absl::StrCat("ipv4:", address, port);
+  }
+  return grpc::CreateCustomChannel(target, *credentials, arguments);
 }
 
 absl::StatusOr<Login> ReadLogin(const EtcdUrl& url) {

@@ -15,8 +15,10 @@
 namespace holdfast::etcd {
 
 // The channel connects on its first call. An error names the TLS file that is unusable.
+// `address` selects one IP address of the server's name; by default it is the first that accepts.
 absl::StatusOr<std::shared_ptr<grpc::Channel>> MakeChannel(const EtcdUrl& url,
-                                                           const std::string& server);
+                                                           const std::string& server,
+                                                           const std::string& address = "");
 
 // Returns the user and password from the URL, or from the current contents of its files.
 absl::StatusOr<Login> ReadLogin(const EtcdUrl& url);

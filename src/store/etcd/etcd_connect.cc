@@ -9,12 +9,13 @@
 #include "src/store/etcd/etcd_channel.h"
 #include "src/store/etcd/etcd_service_impl.h"
 #include "src/store/etcd/verdict.h"
+#include "src/store/resolver.h"
 
 namespace holdfast::etcd {
 
 void EtcdService::Connect(size_t turn) {
   const std::string& server = url_.servers[turn % url_.servers.size()];
-  auto channel = MakeChannel(url_, server);
+  auto channel = MakeChannel(url_, server, probed_.first == turn ? probed_.second : "");
   absl::StatusOr<Login> login = ReadLogin(url_);
   if (!channel.ok() || !login.ok()) {
     return Down(std::string((channel.ok() ? login.status() : channel.status()).message()),
@@ -36,19 +37,42 @@ std::optional<BootTime> EtcdService::WaitingSince() {
   return since.has_value() || up_ ? since : connection_->calls.last_response_at();
 }
 
-// It writes, because a cluster with slow disks may still read quickly.
+// A name can have the addresses of several members, and gRPC would stay with a frozen one. So each
+// round of probes tries the next address.
 std::shared_ptr<void> EtcdService::Probe(size_t turn, std::function<void()> answered) {
-  auto channel = MakeChannel(url_, url_.servers[turn % url_.servers.size()]);
+  struct Running {
+    explicit Running(uv_loop_t* loop) : resolver(loop) {}
+    Resolver resolver;
+    std::unique_ptr<Calls> calls;
+  };
+  const std::string& server = url_.servers[turn % url_.servers.size()];
+  if (server.starts_with('[')) return ProbeAddress(turn, "", std::move(answered));
+  auto probe = std::make_shared<Running>(loop_);
+  const auto on_address = [this, turn, answered, running = probe.get()](const auto& address) {
+    running->calls = ProbeAddress(turn, address.value_or(""), answered);
+  };
+  probe->resolver.Resolve(server.substr(0, server.rfind(':')), turn / url_.servers.size(),
+                          on_address);
+  return probe;
+}
+
+// It writes, because a cluster with slow disks may still read quickly.
+std::unique_ptr<Calls> EtcdService::ProbeAddress(size_t turn, const std::string& address,
+                                                 std::function<void()> answered) {
+  auto channel = MakeChannel(url_, url_.servers[turn % url_.servers.size()], address);
   const absl::StatusOr<Login> login = ReadLogin(url_);
   if (!channel.ok() || !login.ok()) return nullptr;
-  auto calls = std::make_shared<Calls>(*std::move(channel), completions_.get(), *login, clock_,
+  auto calls = std::make_unique<Calls>(*std::move(channel), completions_.get(), *login, clock_,
                                        [](const grpc::Status& /*why*/) {});
   calls->ExpectCluster(cluster_id_);
   rpc::LeaseGrantRequest request;
   request.set_ttl(1);
-  calls->Invoke(
-      kLeaseGrant, std::move(request),
-      [answered = std::move(answered)](const auto& /*status*/, auto& /*lease*/) { answered(); });
+  calls->Invoke(kLeaseGrant, std::move(request),
+                [this, turn, address, answered = std::move(answered)](const auto& /*status*/,
+                                                                      auto& /*lease*/) {
+                  probed_ = {turn, address};
+                  answered();
+                });
   return calls;
 }
 

@@ -95,6 +95,8 @@ class EtcdService final : public versioned::RecordService, private Reconnector::
     Break({grpc::StatusCode::DEADLINE_EXCEEDED, ""});
   }
   std::shared_ptr<void> Probe(size_t turn, std::function<void()> answered) override;
+  std::unique_ptr<Calls> ProbeAddress(size_t turn, const std::string& address,
+                                      std::function<void()> answered);
   void ListMembers();
   void GrantFenceLease();
   void WriteFence();
@@ -150,6 +152,7 @@ class EtcdService final : public versioned::RecordService, private Reconnector::
       0;  // etcd's revision of the newest record that was read since the last poll
   bool has_lost_data_ = false;  // and the listener has not been notified yet
   bool up_ = false;
+  std::pair<size_t, std::string> probed_;  // the turn and the IP address of the last answered probe
   Reconnector reconnector_;
   std::string why_down_ = "not connected yet";
 
