@@ -27,6 +27,15 @@ TEST(EtcdDiagnosisTest, AMemberWithoutALeader) {
   EXPECT_EQ(ProblemsOfMember(false, 1, 0), "error etcd-member: the member has no leader\n");
 }
 
+TEST(EtcdDiagnosisTest, AFullDatabaseWhoseStatusIsHidden) {
+  Findings findings;
+  const absl::Status full =
+      absl::ResourceExhaustedError("etcdserver: mvcc: database space exceeded");
+  JudgeCluster({"holdfast/", 3, full, 0}, &findings);
+  EXPECT_EQ(testing::ProblemsIn(findings),
+            "error etcd-space: etcd refuses writes: database space exceeded (NOSPACE)\n");
+}
+
 TEST(EtcdDiagnosisTest, AnEvenNumberOfVoters) {
   Findings findings;
   JudgeCluster({"holdfast/", 4, absl::OkStatus(), 0}, &findings);

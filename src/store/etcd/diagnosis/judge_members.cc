@@ -5,6 +5,7 @@
 #include <set>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "src/base/count_text.h"
@@ -24,12 +25,14 @@ bool IsUsable(const MemberFacts& member) {
                             : absl::IsPermissionDenied(member.status.status());
 }
 
+void ReportAlarm(absl::string_view alarm, const Check& check) {
+  check.Fail(std::string(absl::StripAsciiWhitespace(alarm)),
+             "While an alarm is raised, etcd refuses grants and renewals.",
+             StrCat(kReclaimSpace, " Then run etcdctl alarm disarm."));
+}
+
 void JudgeSpace(const MemberStatus& status, const Check& check) {
-  if (!status.alarms.empty()) {
-    return check.Fail(std::string(absl::StripAsciiWhitespace(absl::StrJoin(status.alarms, "; "))),
-                      "While an alarm is raised, etcd refuses grants and renewals.",
-                      StrCat(kReclaimSpace, " Then run etcdctl alarm disarm."));
-  }
+  if (!status.alarms.empty()) return ReportAlarm(absl::StrJoin(status.alarms, "; "), check);
   const int64_t quota = status.quota_bytes > 0 ? status.quota_bytes : kDefaultQuotaBytes;
   const std::string message =
       StrCat("the database has ", BytesText(status.db_bytes), "; the ",
@@ -99,6 +102,11 @@ void JudgeCluster(const ClusterFacts& cluster, Findings* findings) {
                        cluster.prefix));
   } else {
     access.Skip(std::string(cluster.access.message()), "");
+  }
+  // Some versions show their alarms only to root.
+  if (absl::StrContains(cluster.access.message(), "database space exceeded")) {
+    ReportAlarm("etcd refuses writes: database space exceeded (NOSPACE)",
+                Check(findings, "etcd-space"));
   }
   JudgeCompaction(cluster.uncompacted_history, Check(findings, "etcd-compaction"));
 }
