@@ -2,9 +2,12 @@
 """What the groups of etcd and ZooKeeper servers have in common."""
 
 import contextlib
+import re
 import shutil
+import subprocess
 from typing import Self
 
+from framework import ROOT
 from framework.ports import free_ports
 from framework.process import Program
 from framework.waiting import TIMEOUT, until
@@ -56,6 +59,29 @@ class ConsensusGroup:
         for port in self.members:
             self._start(port, self.members)
 
+    def back_up(self) -> None:
+        """Copies the members' data as of one moment, like a disk snapshot."""
+        for port in self.members:
+            self.stop(port)
+        for port in self.members:
+            _copy(self._folder_of(port), f"{self._folder_of(port)}.backup")
+        for port in self.members:
+            self.go_on(port)
+
+    def restore(self) -> None:
+        """Starts all members from the data of back_up()."""
+        for port in self.members:
+            self.wipe(port)
+        for port in self.members:
+            _copy(f"{self._folder_of(port)}.backup", self._folder_of(port))
+            self.start(port)
+
+    def recipe(self, words: str) -> str:
+        """The example of the store's page that contains these words."""
+        page = (ROOT / f"docs/stores/{self.scheme}.md").read_text()
+        (found,) = (block for block in re.findall(r"```\w+\n(.*?)\n```", page, re.DOTALL) if words in block)
+        return found
+
     def wait_whole(self) -> None:
         try:
             until(lambda: all(self._serves(port) for port in self.members), 2 * TIMEOUT, "every member serves")
@@ -84,3 +110,8 @@ class ConsensusGroup:
 
     def _folder_of(self, port: int) -> str:
         return f"{self._folder}/{self.scheme}-{port}"
+
+
+def _copy(source: str, target: str) -> None:
+    shutil.rmtree(target, ignore_errors=True)
+    subprocess.run(["cp", "-a", "--sparse=always", source, target], check=True)

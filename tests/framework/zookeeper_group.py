@@ -5,6 +5,7 @@ import contextlib
 import os
 import re
 import socket
+import subprocess
 
 from kazoo.client import KazooClient
 from kazoo.exceptions import NoNodeError
@@ -75,6 +76,16 @@ class ZooKeeperGroup(ConsensusGroup):
                 thief.close()
                 ended += 1
         return ended
+
+    def run(self, commands: str) -> None:
+        """Runs them in ZooKeeper's shell."""
+        subprocess.run(["java", "-XX:TieredStopAtLevel=1", "-cp", f"{_JARS}:/usr/share/java/commons-cli.jar", "org.apache.zookeeper.ZooKeeperMain",
+                        "-server", f"127.0.0.1:{self.leader()}"], input=f"{commands}\nquit\n", text=True, check=True, timeout=120)
+
+    def require_login(self) -> str:
+        """Makes everything but the root path read-only. Returns the URL for the documented user."""
+        self.run(self.recipe("create /holdfast") + "\nsetAcl / world:anyone:r")
+        return self.url.replace("//", "//holdfast:PASSWORD@")
 
     @contextlib.contextmanager
     def _client(self):

@@ -50,6 +50,15 @@ class EtcdLeases : public ::testing::Test {
     return leases.size();
   }
 
+  // Deletes the fence, lets `time` pass, and returns how many losses the service has reported.
+  int LossesIfTheFenceIsMissingAfter(absl::Duration time) {
+    server_->Control(0, {"del", "--prefix", "test/!fence/"});
+    clock_.now = clock_.now + time;
+    EXPECT_EQ(client_->Commit("k", {}, "x").kind, versioned::Reply::Kind::kFailed);
+    EXPECT_TRUE(loop_.RunUntil([&] { return client_->up; }));
+    return client_->losses;
+  }
+
  private:
   absl::Duration GrantedTtl(int64_t lease) const {
     const std::string said =
@@ -70,6 +79,11 @@ class EtcdLeases : public ::testing::Test {
 };
 
 TEST_F(EtcdLeases, RecordsKeptForAnHourShareAFew) { EXPECT_LE(LeasesUsedFor(absl::Hours(1)), 3); }
+
+TEST_F(EtcdLeases, AMissingFenceIsALossUnlessItMayHaveExpired) {
+  EXPECT_EQ(LossesIfTheFenceIsMissingAfter(absl::Minutes(5)), 0);
+  EXPECT_EQ(LossesIfTheFenceIsMissingAfter(absl::Minutes(3)), 1);
+}
 
 // A full etcd refuses new leases, which is how a daemon notices it.
 TEST_F(EtcdLeases, ShorterOnesAreReplacedEveryMinute) {

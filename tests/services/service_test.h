@@ -53,6 +53,7 @@ class ServiceClient final : public versioned::ServiceListener {
   std::vector<std::string> ListAll(const std::string& prefix);
   std::vector<std::pair<std::string, int64_t>> ReadBeats();
 
+  void OnRevision(int64_t /*revision*/, bool replaced) override { losses += replaced ? 1 : 0; }
   void OnServiceUp(const std::string& /*detail*/) override { up = true; }
   void OnServiceDown(const std::string& detail) override {
     up = false;
@@ -76,6 +77,7 @@ class ServiceClient final : public versioned::ServiceListener {
   std::vector<std::string> news;
   int64_t news_revision = 0;  // of the last
   int missed = 0;
+  int losses = 0;
   std::optional<bool> audience;
 
  private:

@@ -177,7 +177,7 @@ TEST_F(ZooKeeperRefusals, WhoeverRemovesFoldersDoesNoLastingHarm) {
   const auto client = Make("", "/cleared");
   ASSERT_TRUE(client->StartAndWait());
   ASSERT_EQ(client->Commit("k", {}, "one").kind, Kind::kDone);
-  RemoveBelow("/cleared/records");
+  RemoveBelow("/cleared/records/default");
   EXPECT_FALSE(client->Read("k").now.version.exists());
   ASSERT_EQ(client->Commit("k", {}, "two").kind, Kind::kDone);
   RemoveBelow("/cleared");
@@ -186,6 +186,19 @@ TEST_F(ZooKeeperRefusals, WhoeverRemovesFoldersDoesNoLastingHarm) {
   if (client->Commit("k", {}, "three").kind == Kind::kDone) return;
   ASSERT_TRUE(loop_.RunUntil([&] { return client->up; }));
   EXPECT_EQ(client->Commit("k", {}, "three").kind, Kind::kDone);
+}
+
+TEST_F(ZooKeeperRefusals, AMissingWitnessIsALossUnlessItMayHaveExpired) {
+  for (const bool expired : {false, true}) {
+    FakeClock clock;
+    const auto client = Make("", "/witness", &clock);
+    ASSERT_TRUE(client->StartAndWait());
+    RemoveBelow("/witness/records/!witnesses");
+    if (expired) clock.now = clock.now + kLongMaxLease + absl::Minutes(5);
+    EXPECT_EQ(client->Commit("k", {}, "one").kind, Kind::kFailed);
+    ASSERT_TRUE(loop_.RunUntil([&] { return !client->why_down.empty() && client->up; }));
+    EXPECT_EQ(client->losses, expired ? 0 : 1);
+  }
 }
 
 TEST_F(ZooKeeperRefusals, WhereItsFenceIsGoneTheServiceConnectsAnew) {

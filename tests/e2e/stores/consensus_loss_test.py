@@ -1,8 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """etcd and ZooKeeper that lose data: one member that returns as its own cluster, or all of them."""
-import pathlib
-import subprocess
-
 import pytest
 
 from framework.cli import holdfast
@@ -22,10 +19,6 @@ def refusal(client, key):
         return outcome(client.try_acquire(key))
     except Refused as refused:
         return refused.reason
-
-
-def copy(source, target):
-    subprocess.run(["cp", "-a", "--sparse=always", source, target], check=True)
 
 
 def test_no_daemon_follows_a_member_that_returns_as_its_own_cluster(kind, folder):
@@ -94,18 +87,31 @@ def test_the_grace_period_ends_by_itself_and_leaves_no_record(kind, folder):
 
 def test_an_idle_daemon_notices_the_restore_of_a_backup_that_is_newer_than_its_own_writes(kind, folder):
     with kind(folder) as group, Daemon(group.url) as idle, UnaryClient(idle.address) as rival:
-        (member,) = group.members
-        (data,) = (path for path in pathlib.Path(folder).glob(f"*-{member}") if path.is_dir())
         with Daemon(group.url) as busy, UnaryClient(busy.address) as holder:
-            copy(data, f"{folder}/backup")
+            group.back_up()
             for _ in range(50):
                 holder.release(holder.acquire("raises the revision"))
             holder.acquire("job", lease=60)
         if kind is ZooKeeperGroup:  # there a daemon learns the revision from its next write
             group.wait_for_change("/holdfast/clock", 60)
         stays(lambda: "lost data" not in idle.log.text(), 12, "the idle daemon follows the revision")
-        group.wipe(member)
-        copy(f"{folder}/backup", data)
-        group.start(member)
+        group.restore()
         idle.log.wait_for("has lost data: ", 40)
         until(lambda: refusal(rival, "job") == "GRACE_PERIOD", 20, "a grace period begins")
+
+
+def test_a_restore_is_noticed_although_the_revision_has_risen_and_a_restart_is_no_loss(kind: type, folder: str) -> None:
+    with kind(folder) as group, Daemon(group.url) as daemon, UnaryClient(daemon.address) as client:
+        group.kill(group.members[0])
+        group.start_again(group.members[0])
+        until(lambda: client.is_granted("after the restart"), 40, "grants resume")
+        assert "lost data" not in daemon.log.text()
+        group.back_up()
+        client.acquire("job", lease=60)
+        daemon.program.stop()
+        group.restore()
+        group.wait_whole()
+        group.put({f"/of-another-program-{number}": b"" for number in range(30)})
+        daemon.program.go_on()
+        daemon.log.wait_for("has lost data: ", 40)
+        until(lambda: refusal(client, "job") == "GRACE_PERIOD", 20, "a grace period begins")

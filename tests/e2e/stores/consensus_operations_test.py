@@ -37,7 +37,7 @@ def lock_until_seen(client, watch, key):
 def test_event_nodes_fit_into_the_transaction_that_ends_the_session(zookeeper):
     padding = "x" * 480
     with Daemon(zookeeper.url + padding) as daemon, UnaryClient(daemon.address) as client:
-        with start_holdfast(daemon.address, "watch") as watch, RawSession(daemon.address) as session:
+        with start_holdfast(daemon.address, "watch") as watch, RawSession(daemon.address, ttl=60, lease=60) as session:
             lock_until_seen(client, watch, "first")
             for pending in [session.begin_acquire(f"k{i}") for i in range(1500)]:
                 assert pending.result(60).HasField("grant")

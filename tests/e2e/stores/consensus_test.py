@@ -130,14 +130,15 @@ def test_a_session_that_the_servers_end_costs_nobody_his_keys(group, daemon, cli
         assert outcome(until(lambda: _try(client, "k"), 10, "it answers")) == "BUSY"
 
 
-def test_who_held_is_told_when_leases_are_revoked(group, daemon, client):
+def test_a_lock_is_reclaimed_when_all_leases_are_revoked(group):
     if group.scheme != "etcd":
         pytest.skip("it has none")
-    with RawSession(daemon.address, lease=LEASE) as session:
+    with Daemon(f"{group.url}-revoked") as daemon, RawSession(daemon.address) as session, UnaryClient(daemon.address) as client:
         hold = session.acquire("k", max_hold=0)
         assert group.revoke_leases() >= 1
-        assert session.wait_lost(hold, LEASE)
-        client.release(until(lambda: _try(client, "k"), 10, "it answers").grant)
+        daemon.log.wait_for("grace period", 40)
+        until(lambda: client.inspect("k").holders, TIMEOUT, "the lock is reclaimed")
+        assert hold.is_valid()
 
 
 def _try(client, key):

@@ -1,15 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
 """Three members of etcd or ZooKeeper."""
+import functools
+import shutil
 from typing import ClassVar
 
 from framework.etcd_group import EtcdGroup
-from framework.waiting import boot_now
+from framework.unary_client import UnaryClient
+from framework.waiting import TIMEOUT, boot_now, until
 from framework.zookeeper_group import ZooKeeperGroup
 from schedule import NotApplicable, pick
 
 
 class Consensus:
-    WEIGHTS: ClassVar = {"kill": 6, "stall": 5, "restart": 6, "return-alone": 6, "wipe-all": 2}
+    WEIGHTS: ClassVar = {"kill": 6, "stall": 5, "restart": 6, "return-alone": 6, "wipe-all": 2, "restore": 6}
 
     def __init__(self, folder, timeline):
         self._folder, self.timeline = folder, timeline
@@ -22,7 +25,13 @@ class Consensus:
         self.url = self._group.url
 
     def on_load(self):
-        pass
+        """Each daemon writes after the backup, as its heartbeat would within 5 s."""
+        if all(step.operation != "restore" for step in self.sequence):
+            return
+        self._back_up()
+        for member in self.fleet.started():
+            with UnaryClient(member.address) as client:
+                until(functools.partial(client.is_granted, member.name), TIMEOUT, "the daemon writes")
 
     def is_available(self):
         """A stalled member counts as an outage, because its daemons need 3 s, half of a lease, to leave it."""
@@ -70,12 +79,22 @@ class Consensus:
 
     def wipe_all(self, _choice):
         """The cluster is created again, without its data."""
+        return self._lose_data(self._group.recreate)
+
+    def restore(self, _choice):
+        """All members return with their data from before the first operation."""
+        return self._lose_data(self._group.restore)
+
+    def _back_up(self):
+        self._group.back_up()
+
+    def _lose_data(self, restart):
         if self._alone:
             raise NotApplicable
         self.wiped_at.append(boot_now())
         self._dead.clear()
         self._stalled.clear()
-        self._group.recreate()
+        restart()
         return ""
 
     def _healthy(self):
@@ -101,6 +120,18 @@ class Consensus:
 
 class Etcd(Consensus):
     GROUP = EtcdGroup
+
+    def restore(self, choice):
+        """From copies of the data directories, or from a snapshot. Only etcdutl can raise its revision."""
+        if choice % 3 == 0:
+            return super().restore(choice)
+        bump = choice % 3 == 2 and shutil.which("etcdutl") is not None
+        self._lose_data(lambda: self._group.restore_snapshot(bump=bump))
+        return "a snapshot" + " with a higher revision" * bump
+
+    def _back_up(self):
+        super()._back_up()
+        self._group.save_snapshot()
 
 
 class ZooKeeper(Consensus):

@@ -120,7 +120,7 @@ def run(topology, seed, sequence, *, sticky, only, lease):
         if any(step.operation in network.OPERATIONS for step in sequence):
             links.install(folder)
         fleet.start()
-        store.fleet = fleet
+        store.fleet, store.sequence = fleet, sequence
         load = Load(fleet, lease, seed, sticky=sticky, only=only, renews_released=isinstance(store, Postgres))
         with closing(load), closing(OutageMonitor(store)) as outages:
             assert _await_grants(load, timeline, 30), "no lock is granted before the first operation"
