@@ -9,7 +9,7 @@
 // that, each transaction checks a fence: a key of this daemon that every new connection overwrites
 // before it reads or writes any record.
 //
-// The fence is also the daemon's witness (src/store/versioned/witness_term.h): a transaction that
+// The fence is also the daemon's witness (src/store/witness_term.h): a transaction that
 // stores a record rewrites it. Each transaction checks its revision, because behind a proxy a
 // connection outlives a restore.
 //

@@ -16,7 +16,7 @@ namespace etcd {
 namespace {
 
 // This also keeps the login token alive, which etcd drops after 5 idle minutes.
-constexpr absl::Duration kFenceRenewal = versioned::kWitnessRenewal;
+constexpr absl::Duration kFenceRenewal = kWitnessRenewal;
 constexpr absl::Duration kRevisionPoll = absl::Seconds(1);
 constexpr int kMaxLostLeases = 3;
 

@@ -26,7 +26,7 @@
 #include "src/store/etcd/watches.h"
 #include "src/store/reconnector.h"
 #include "src/store/versioned/audience.h"
-#include "src/store/versioned/witness_term.h"
+#include "src/store/witness_term.h"
 
 namespace holdfast::etcd {
 
@@ -147,7 +147,7 @@ class EtcdService final : public versioned::RecordService, private Reconnector::
   BootTime renew_fence_at_;
   uint64_t attempts_ = 0;
   Fence fence_;  // as last acknowledged
-  versioned::WitnessTerm fence_term_;
+  WitnessTerm fence_term_;
   int64_t newest_read_ =
       0;  // etcd's revision of the newest record that was read since the last poll
   bool has_lost_data_ = false;  // and the listener has not been notified yet

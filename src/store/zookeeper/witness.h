@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Detects that ZooKeeper has lost writes that it had acknowledged to this daemon
-// (src/store/versioned/witness_term.h). The witness is a record of the namespace `!witnesses`, so
+// (src/store/witness_term.h). The witness is a record of the namespace `!witnesses`, so
 // the upkeep of any daemon removes it once it has expired.
 //
 // Threading: the loop's thread.
@@ -11,7 +11,7 @@
 #include <string>
 #include <utility>
 
-#include "src/store/versioned/witness_term.h"
+#include "src/store/witness_term.h"
 #include "src/store/zookeeper/paths.h"
 #include "src/store/zookeeper/session.h"
 
@@ -44,7 +44,7 @@ class Witness {
  private:
   const Paths& paths_;
   const Clock& clock_;
-  versioned::WitnessTerm term_;
+  WitnessTerm term_;
   const std::string data_;
   std::string path_;  // empty: there is no witness yet
   struct Stat acknowledged_ = {};

@@ -13,7 +13,7 @@
 #include "absl/time/time.h"
 #include "src/base/clock.h"
 
-namespace holdfast::versioned {
+namespace holdfast {
 
 // A connected daemon extends its witness at least this often.
 inline constexpr absl::Duration kWitnessRenewal = absl::Minutes(1);
@@ -35,4 +35,4 @@ class WitnessTerm {
   BootTime end_;
 };
 
-}  // namespace holdfast::versioned
+}  // namespace holdfast
