@@ -130,15 +130,16 @@ def test_a_session_that_the_servers_end_costs_nobody_his_keys(group, daemon, cli
         assert outcome(until(lambda: _try(client, "k"), 10, "it answers")) == "BUSY"
 
 
-def test_a_lock_is_reclaimed_when_all_leases_are_revoked(group):
+def test_revoking_all_leases_starts_a_grace_period(group):
     if group.scheme != "etcd":
         pytest.skip("it has none")
     with Daemon(f"{group.url}-revoked") as daemon, RawSession(daemon.address) as session, UnaryClient(daemon.address) as client:
         hold = session.acquire("k", max_hold=0)
         assert group.revoke_leases() >= 1
         daemon.log.wait_for("grace period", 40)
-        until(lambda: client.inspect("k").holders, TIMEOUT, "the lock is reclaimed")
-        assert hold.is_valid()
+        assert not client.is_granted("k")
+        # That depends on whether the daemon misses the record or its fence first.
+        until(lambda: not hold.is_valid() or client.inspect("k").holders, 20, "the holder is notified, or its lock is reclaimed")
 
 
 def _try(client, key):
