@@ -18,4 +18,8 @@ class StoreLink(Relay):
     def dial(self, client):
         if self._target:
             return super().dial(client)
-        return socket.create_connection(("127.0.0.1", int.from_bytes(socket.inet_aton(client.getpeername()[0])[2:])))
+        return socket.create_connection(("127.0.0.1", self.port_meant_by(client)))
+
+    @staticmethod
+    def port_meant_by(client: socket.socket) -> int:
+        return int.from_bytes(socket.inet_aton(client.getpeername()[0])[2:])

@@ -4,11 +4,15 @@
 import glob
 import os
 import pathlib
+import select
+import socket
 import tempfile
 from contextlib import ExitStack, closing, suppress
 
 from framework.relay import Relay
 from framework.store_link import StoreLink
+
+_CONNECT_RETRY_MS = 500
 
 
 class Zones:
@@ -28,7 +32,7 @@ class Zones:
 
     def link(self, zone, delay=0.0):
         """A StoreLink for a daemon or an application in that zone."""
-        return self._exits.enter_context(closing(_Link(self, zone, self._folder, delay)))
+        return self._exits.enter_context(closing(ZoneLink(self, zone, self._folder, delay)))
 
     def place(self, zone, *ports):
         """Returns the environment of a server in that zone, which listens on these ports."""
@@ -71,10 +75,19 @@ class _NoZones:
 NO_ZONES = _NoZones()
 
 
-class _Link(StoreLink):
+class ZoneLink(StoreLink):
     def __init__(self, zones, zone, folder, delay):
         self._zones, self._zone = zones, zone
         super().__init__(folder, delay=delay)
+
+    def dial(self, client: socket.socket) -> socket.socket:
+        """An attempt that the client abandons during a cut never reaches the server. Redis makes hundreds of them."""
+        closed = select.poll()
+        closed.register(client, select.POLLRDHUP)
+        while self._zones.separates(self._zone, self.port_meant_by(client)):
+            if closed.poll(_CONNECT_RETRY_MS):
+                raise ConnectionAbortedError
+        return super().dial(client)
 
     def partition_of(self, _client, server):
         port = server.getpeername()[1]
