@@ -152,7 +152,7 @@ torture: ## break real stores and daemons, and check that no key has two holders
 	@scripts/install-deps build test
 	@scripts/build dev
 	@tests/torture/search/run sentinel cluster --seeds=1-$(SEQUENCES)
-	@tests/torture/search/run address valkey redlock redlock-5 --seeds=1-$$(($(SEQUENCES) / 6 + 1))
+	@tests/torture/search/run single address valkey redlock redlock-5 --seeds=1-$$(($(SEQUENCES) / 6 + 1))
 	@tests/torture/search/run etcd zookeeper postgres postgres-sync pgbouncer --seeds=1-$$(($(SEQUENCES) / 6 + 1))
 	@$(PYTHON) tests/torture/mixed.py
 	@$(PYTHON) tests/torture/bursts.py

@@ -17,14 +17,19 @@ class Cluster(RedisTopology):
     WEIGHTS: ClassVar = {"crash": 8, "failover": 6, "stall": 3, "lag": 3, "restart": 4, "stall-replica": 1, "kill-replica": 1,
                "restart-replica": 1, "add-replica": 1, "reshard": 6, "interrupt-migration": 6, "fix": 3, "reassign-slots": 4,
                "add-shard": 3, "remove-shard": 3}
+    HAZARDS: ClassVar = {**RedisTopology.HAZARDS, "cut-zone": 6}
+    COMMANDS = ("failover", "add-replica", "reshard", "interrupt-migration", "atomic-migration", "fix", "reassign-slots", "add-shard",
+                "remove-shard")
     NODE = Server
 
     def start(self, _seed, lease):
         self._lease = lease
-        self._cluster = RedisCluster(self.folder, *self.SERVER_OPTIONS, "--cluster-node-timeout", 1000,
-                                     "--cluster-replica-validity-factor", 0, node=self.NODE)
+        node_timeout = 5000 if self.hosts.zoned else 1000  # docs/stores/cluster.md requires 5 s against split-brain
+        self._cluster = RedisCluster(self.folder, *self.SERVER_OPTIONS, "--cluster-node-timeout", node_timeout,
+                                     "--cluster-replica-validity-factor", 0, node=self.NODE, zones=self.hosts)
         self.servers, self._ids, self._gone = list(self._cluster.nodes.values()), self._cluster.ids, []
         self._slots = [self.servers[0].call("CLUSTER", "KEYSLOT", tag) for tag in TAGS]
+        self.timeline.run(lease + 1 - self.servers[-1].uptime())  # cheaper than polling
         until(lambda: self.servers[-1].uptime() > lease, lease + 30, "the nodes are too old for a grace period")
         until(lambda: all(server.call("CLUSTER", "NODES").count("slave") == 3 for server in self.servers), 30, "all know all")
         self.url = f"redis+cluster://{','.join(f'127.0.0.1:{server.port}' for server in self.servers)}/"

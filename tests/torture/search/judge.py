@@ -22,7 +22,7 @@ def _name(use):
 
 
 def _missed_a_wipe(use, earlier, wiped_at):
-    """Only a daemon that reached the store before it was wiped can notice that."""
+    """Only a daemon that reached the store before it was wiped, or before its clock stepped, can notice that."""
     starts = [moment for moment in use.daemon.started_at if moment < use.began]
     return any(earlier.began < wipe < starts[-1] + _CONNECTING for wipe in wiped_at if wipe < use.began)
 
@@ -73,16 +73,19 @@ def _time_within(spans, start, end):
     return sum(max(0, min(end, last) - max(start, first)) for first, last, *_ in spans)
 
 
-def false_losses(uses, lease, outages, fleet_faults, store_steps, slow, returns, wiped_at):
+def false_losses(uses, lease, outages, fleet_faults, store_steps, slow, returns, wiped_at, removals):
     """A lock may expire when its store or a daemon was away for part of its last lease. It must not be taken early, unless
     a session with a reconnect grace moved between a loss of data and the reclaim, or a stalled primary `returns`
-    with grants of its own. A resume can also miss the one renewal that a failover has lost.
+    with grants of its own. A resume can also miss the one renewal that a failover has lost. A holder loses a lock whose
+    record has vanished in one of the `removals`.
 
     A store that is `slow`, within a fifth of the lease, excuses only what needs several round trips: a contended key, a move,
     or the recovery from another fault."""
     granted_twice = {id(use) for use in _granted_twice(uses, wiped_at)}
     for use in (use for use in uses if use.loss not in ("", "DRAINED")):
         since = use.lost_at - lease - 1
+        if any(use.sent < last and first < use.lost_at and since < last for first, last in removals):
+            continue
         # TAKEN_OVER: the stalled primary granted a late copy of the holder's own request.
         if use.loss in ("STORE_LOST_IT", "TAKEN_OVER", NOT_RECLAIMED) and any(since < moment < use.lost_at for moment in returns):
             continue

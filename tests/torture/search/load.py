@@ -23,6 +23,7 @@ NOT_RESUMED = "not kept by a resume"
 NOT_RECLAIMED = "not reclaimed from its grant"
 DEFAULT_CLIENTS = ("direct", "remote")
 TAGS = ("b", "c", "a")  # one hash slot on each of three shards
+_LIGHT = 4  # a light load has so many times fewer keys and requests
 _RIVAL_DELAY = 12  # in ticks
 ANCHOR = "anchor"  # in the keys that are held throughout, and have no rival
 KINDS = ("mutex", "permit1", "mutex", "rw", "permit2")
@@ -61,10 +62,11 @@ def tag_of(key):
 
 
 class Load:
-    def __init__(self, fleet, lease, seed, *, sticky, only, renews_released):
+    def __init__(self, fleet, lease, seed, *, sticky, only, light, renews_released):
         """With `sticky`, a lock stays with the daemon that granted it for as long as that daemon runs. `only` is one of KINDS, or None.
         With `renews_released`, each sessionless lock is renewed once more after its release, as by a job that is delivered twice."""
         self.fleet, self.lease, self.sticky, self.renews_released = fleet, lease, sticky, renews_released
+        self.thinning = _LIGHT if light else 1
         self.revived = []  # when such a renewal succeeded, and the Use
         self._kinds = (only,) if only else KINDS
         self.uses, self.lost = [], []
@@ -94,8 +96,11 @@ class Load:
         if self.winding_down:
             return
         yield from {use.key: use.fields for use in self.lost[-8:] if ANCHOR not in use.key and boot_now() < use.lost_at + STOPPING}.items()
-        newest = int((boot_now() - self._began) / KEY_INTERVAL)
-        ages = {chance.randrange(6 if n % 2 else int(2 * self.lease / KEY_INTERVAL)) for n in range(count)}
+        if self.thinning > 1 and chance.randrange(self.thinning):
+            return
+        interval = KEY_INTERVAL * self.thinning
+        newest = int((boot_now() - self._began) / interval)
+        ages = {chance.randrange(6 if n % 2 else int(2 * self.lease / interval)) for n in range(count)}
         for number in (newest - age for age in ages if age <= newest):
             kind, tag = self._kinds[number % len(self._kinds)], (*TAGS, None)[number % (len(TAGS) + 1)]
             key = f"{{{tag}}}{kind}-{number}" if tag else f"{kind}-{number}"
@@ -288,6 +293,8 @@ class SessionlessClient:
             self._acquire(self._any(), key, fields, now)
         # These leases are left to expire, and have one rival. Its daemon has never used their hash slot.
         self._ticks += 1
+        if self._ticks % self._load.thinning:
+            return
         self._acquire(self._any(), f"rare-{self._ticks}", {}, now, untouched=True)
         if self._ticks > _RIVAL_DELAY:
             self._acquire(self._load.fleet.quiet, f"rare-{self._ticks - _RIVAL_DELAY}", {}, now)

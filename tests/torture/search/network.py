@@ -4,6 +4,7 @@ import threading
 
 from framework.store_link import StoreLink
 from framework.waiting import boot_now
+from framework.zones import ZoneLink
 from schedule import NotApplicable, pick
 
 OPERATIONS = ("slow-store", "slow-link", "outage")
@@ -18,12 +19,12 @@ class Network:
         self.slow = []  # (from, until), of the shorter delays
         self.until = 0
 
-    def install(self, folder):
+    def install(self, folder, hosts):
         """Before the daemons start. Sequences without these operations save the relays' processor time."""
         fleet = self._fleet
         target = fleet.url.removeprefix(_UNIX) if fleet.url.startswith(_UNIX) else None
         for member in (*fleet.members, fleet.quiet):
-            self._links[member] = StoreLink(folder, target)
+            self._links[member] = ZoneLink(hosts, member, folder, 0) if hosts.zoned else StoreLink(folder, target)
             member.env = self._links[member].env
         if target:
             fleet.url = f"redis://127.0.0.1:{self._links[fleet.quiet].port}"

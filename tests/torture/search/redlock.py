@@ -28,8 +28,8 @@ class Redlock(RedisTopology):
 
     def start(self, _seed: int, lease: float) -> None:
         self._lease = lease
-        self._listed = [self._new_server() for _ in range(self.SIZE)]
-        self._spares = [self._new_server() for _ in range(_SPARES)]
+        self._listed = [self.add_server() for _ in range(self.SIZE)]
+        self._spares = [self.add_server() for _ in range(_SPARES)]
 
     def primaries(self) -> list[Server]:
         return [server for server in self._listed if server.responds]
@@ -67,16 +67,12 @@ class Redlock(RedisTopology):
         self._await_spares()
         old = pick([server for server in self._listed if not server.program] or self._listed, choice)
         new = self._spares.pop(0)
-        self._spares.append(self._new_server())
+        self._spares.append(self.add_server())
         self._roll_out([*self._listed, new])
         self.timeline.run(2 * self._lease + 1)
         self._roll_out([server for server in self._listed if server is not old])
         old.kill()
         return f"{old} with {new}"
-
-    def _new_server(self) -> Server:
-        self.servers.append(Server(self.folder, *self.SERVER_OPTIONS))
-        return self.servers[-1].start()
 
     def _await_spares(self) -> None:
         """Until they are too old for a grace period."""

@@ -13,12 +13,13 @@ class Replicated(RedisTopology):
     """Subclasses provide sentinel_count(), watch(), primary() and promote()."""
     WEIGHTS: ClassVar = {"crash": 10, "failover": 8, "failback": 8, "stall": 4, "lag": 5, "restart": 3, "stall-replica": 2,
                "kill-replica": 2, "restart-replica": 1, "add-replica": 2, "remove-replica": 1}
+    HAZARDS: ClassVar = {**RedisTopology.HAZARDS, "evict-any": 2, "delete": 2}
 
     def start(self, seed, _lease):
         self._former = None
         self.returns = []  # when a stalled primary continued, and had been replaced
         group = SentinelGroup(self.folder, replicas=1 + seed % 2, sentinels=self.sentinel_count(seed), down_after_ms=800,
-                              failover_timeout_ms=1000, options=self.SERVER_OPTIONS, node=Server)
+                              failover_timeout_ms=1000, options=self.SERVER_OPTIONS, node=Server, zones=self.hosts)
         self.servers = [group.nodes[port] for port in group.servers]
         self.watch(group)
         until(lambda: self.servers[-1].uptime() >= 3, 10, "the replicas are old enough to end a grace period early")
@@ -76,7 +77,7 @@ class Replicated(RedisTopology):
         return f"from {primary} to {self.primary()}"
 
     def add_replica(self, _choice):
-        return str(self._add("--replicaof", "127.0.0.1", self._await_primary().port))
+        return str(self.add_server("--replicaof", "127.0.0.1", self._await_primary().port))
 
     def remove_replica(self, choice):
         replica = pick(self.replicas_of(self._await_primary()), choice)
@@ -93,10 +94,6 @@ class Replicated(RedisTopology):
     def _crash(self, choice):
         return super().crash(choice)
 
-    def _add(self, *options):
-        self.servers.append(Server(self.folder, *self.SERVER_OPTIONS))
-        return self.servers[-1].start(*options)
-
     def _await_primary(self):
         return pick(self.timeline.run(4, until=self.primaries), 0)
 
@@ -108,19 +105,22 @@ class Replicated(RedisTopology):
 
 
 class Sentinel(Replicated):
+    HAZARDS: ClassVar = {**Replicated.HAZARDS, "cut-zone": 14}
+    COMMANDS = ("failover", "failback")
+
     def sentinel_count(self, seed):
-        return 3 if seed % 5 == 0 else 1
+        return 3 if seed % 5 == 0 or self.hosts.zoned else 1
 
     def watch(self, group):
         self._sentinels, self.url = [group.nodes[port] for port in group.sentinels], group.url
 
     def primary(self):
-        address = self._sentinels[0].try_call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", NAME)
+        address = self._best_informed().try_call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", NAME)
         return next((server for server in self.servers if address and server.port == int(address[1])), None)
 
     def promote(self, primary, _candidates):
         """Sentinel chooses."""
-        if not self.timeline.run(4, until=lambda: self._sentinels[0].try_call("SENTINEL", "FAILOVER", NAME)):
+        if not self.timeline.run(4, until=lambda: self._best_informed().try_call("SENTINEL", "FAILOVER", NAME)):
             raise NotApplicable
         self.timeline.run(3, until=lambda: self.primary() is not primary)
 
@@ -130,7 +130,14 @@ class Sentinel(Replicated):
             sentinel.kill()
 
     def logs(self):
-        return {**super().logs(), "sentinel": self._sentinels[0].program.out.text()}
+        return {**super().logs(), **{f"sentinel {one.port}": one.program.out.text() for one in self._sentinels}}
+
+    def _best_informed(self) -> Server:
+        def epoch(sentinel: Server) -> int:
+            fields = sentinel.try_call("SENTINEL", "MASTER", NAME)
+            return int(fields[fields.index("config-epoch") + 1]) if fields else -1
+
+        return max(self._sentinels, key=epoch) if self.hosts.zoned else self._sentinels[0]
 
 
 class MovingAddress(Replicated):

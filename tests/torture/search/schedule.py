@@ -26,7 +26,7 @@ class Step(NamedTuple):
         return cls(operation, int(choice or 0), float(gap or 1))
 
 
-def sequence_of(seed, weights, network_operations):
+def sequence_of(seed, weights, network_operations, hazards):
     chance = random.Random(seed)
     operations = chance.choices(list(weights), list(weights.values()), k=chance.choice([2, 3, 4, 4, 5, 5]))
     steps = [Step(operation, chance.randrange(12), chance.choice(_GAPS)) for operation in operations]
@@ -41,6 +41,9 @@ def sequence_of(seed, weights, network_operations):
     failovers = [number for number, step in enumerate(steps) if step.operation in ("crash", "failover", "failback")]
     if failovers and seed % 5 == 2:  # as in a rollout; the replica may or may not get the daemon's last write
         steps.insert(chance.choice(failovers), Step("daemon-drains", chance.randrange(12), chance.choice(_GAPS[:3])))
+    for _ in range(chance.choice([0, 1, 1, 1, 2]) if hazards else 0):
+        (hazard,) = chance.choices(list(hazards), list(hazards.values()))
+        steps.insert(chance.randrange(len(steps) + 1), Step(hazard, chance.randrange(12), chance.choice(_GAPS)))
     return steps
 
 

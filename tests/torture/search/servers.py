@@ -3,8 +3,10 @@
 import os
 import shutil
 from contextlib import suppress
+from typing import ClassVar
 
 import redis
+from hosts import Hosts
 
 from framework.redis_server import RedisNode
 from schedule import pick
@@ -36,6 +38,13 @@ class Server(RedisNode):
         finally:
             connection.disconnect()
 
+    def call_each(self, commands: list[tuple]) -> list:
+        """In one round trip. A command that fails, as for a key in a slot that has moved, returns None."""
+        with redis.Redis("127.0.0.1", self.port, socket_timeout=3) as client, client.pipeline(transaction=False) as pipeline:
+            for command in commands:
+                pipeline.execute_command(*command)
+            return [None if isinstance(response, Exception) else response for response in pipeline.execute(raise_on_error=False)]
+
     def try_call(self, *command, timeout=1):
         """None if it fails."""
         with suppress(redis.RedisError, OSError):
@@ -61,11 +70,20 @@ class Server(RedisNode):
 class RedisTopology:
     """Subclasses provide primaries(), replicas_of(), rejoin() and is_available()."""
     SERVER_OPTIONS = ("--appendonly", "yes", "--appendfsync", "no")
+    HAZARDS: ClassVar = {"evict": 4, "clock-step": 3}  # the weights of the operations of hazards.py
+    COMMANDS = ()  # the operations that an operator does not force during a cut
     wiped_at = ()
+    hosts: Hosts
 
     def __init__(self, folder, timeline):
         self.folder, self.timeline = folder, timeline
         self.servers = []
+
+    def add_server(self, *options: object) -> Server:
+        server = Server(self.folder, *self.SERVER_OPTIONS)
+        server.env = self.hosts.place(len(self.servers), server.port)
+        self.servers.append(server)
+        return server.start(*options)
 
     def on_load(self):
         """Leaves each server a snapshot that has Holdfast's state and some locks."""

@@ -6,14 +6,17 @@ from contextlib import ExitStack, closing
 from dataclasses import dataclass, field
 
 import grpc
+import hazards
 import judge
 import network
 import redis
 from consensus import Etcd, ZooKeeper
 from fleet import OPERATIONS, WEIGHTS, Fleet
+from hosts import Hosts
 from load import TAGS, Load, tag_of
 from redlock import Redlock, RedlockOfFive
 from replicated import MovingAddress, Sentinel
+from single import Single
 
 from cluster import Cluster, ValkeyCluster
 from framework.requests import Refused
@@ -24,7 +27,7 @@ from schedule import NotApplicable, Timeline
 
 TOPOLOGIES = {"sentinel": Sentinel, "address": MovingAddress, "cluster": Cluster, "valkey": ValkeyCluster, "etcd": Etcd,
               "zookeeper": ZooKeeper, "postgres": Postgres, "postgres-sync": SynchronousPostgres, "pgbouncer": PooledPostgres,
-              "redlock": Redlock, "redlock-5": RedlockOfFive}
+              "redlock": Redlock, "redlock-5": RedlockOfFive, "single": Single}
 LEASE = 6  # longer than two failovers, so that a replica that missed both can still look recent
 
 
@@ -47,8 +50,19 @@ def weights_of(topology):
     return {**TOPOLOGIES[topology].WEIGHTS, **WEIGHTS}
 
 
+def hazards_of(topology: str) -> dict[str, int]:
+    return getattr(TOPOLOGIES[topology], "HAZARDS", {})
+
+
+def _default_leases(operations: set[str], seed: int) -> tuple[int, int]:
+    """That of the locks, and --max-lease. Only a shorter lease expires on a replaced primary while that may still grant."""
+    if "cut-zone" not in operations:
+        return LEASE, LEASE
+    return LEASE if seed % 3 else 2 * LEASE, 2 * LEASE
+
+
 def operations_of(topology):
-    return [*TOPOLOGIES[topology].WEIGHTS, *sorted(OPERATIONS), *network.OPERATIONS]
+    return [*TOPOLOGIES[topology].WEIGHTS, *sorted(OPERATIONS), *network.OPERATIONS, *hazards_of(topology)]
 
 
 class OutageMonitor:
@@ -91,7 +105,7 @@ def _await_grants(load, timeline, seconds):
     return timeline.run(seconds, until=lambda: set(TAGS) <= {tag_of(use.key) for use in load.uses if use.sent > since})
 
 
-def _left_locked(load, fleet, timeline):
+def _left_locked(load, fleet, timeline, lateness):
     """No key keeps a holder after the clients stop. A request in flight has one lease to be granted, and another to expire."""
     def held():
         try:
@@ -102,57 +116,68 @@ def _left_locked(load, fleet, timeline):
             return [f"cannot list the keys: {error}"]
 
     load.winding_down = True
-    deadline = boot_now() + 2 * load.lease + judge.PAUSE_SLACK
+    deadline = boot_now() + 2 * load.lease + lateness + judge.PAUSE_SLACK
     with UnaryClient(fleet.quiet.address) as client:
         while (remaining := held()) and boot_now() < deadline:
             timeline.run(0.5)
     return [("stuck", boot_now(), text) for text in remaining]
 
 
-def run(topology, seed, sequence, *, sticky, only, lease):
+def run(topology, seed, sequence, *, sticky, only, light, lease):
+    operations = {step.operation for step in sequence}
+    lease, max_lease = (lease, lease) if lease else _default_leases(operations, seed)
     timeline, result, store_steps = Timeline(), Result(), []
     with ExitStack() as stack:
         folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="holdfast-"))
+        hosts = stack.enter_context(closing(Hosts(folder, zoned="cut-zone" in operations, own_clocks="clock-step" in operations)))
         store = stack.enter_context(closing(TOPOLOGIES[topology](folder, timeline)))
-        store.start(seed, lease)
-        fleet = stack.enter_context(closing(Fleet(store.url, lease, folder, timeline, getattr(store, "daemon_options", ()))))
+        store.hosts = hosts
+        store.start(seed, max_lease)
+        fleet = stack.enter_context(closing(Fleet(store.url, max_lease, folder, timeline, getattr(store, "daemon_options", ()))))
         links = stack.enter_context(closing(network.Network(fleet, lease, timeline)))
-        if any(step.operation in network.OPERATIONS for step in sequence):
-            links.install(folder)
+        if hosts.zoned or operations.intersection(network.OPERATIONS):
+            links.install(folder, hosts)
+        hazard = hazards.Hazards(store, hosts, fleet, max_lease, timeline)
+        targets = dict.fromkeys(OPERATIONS, fleet) | dict.fromkeys(network.OPERATIONS, links) | dict.fromkeys(hazards.OPERATIONS, hazard)
         fleet.start()
         store.fleet, store.sequence = fleet, sequence
-        load = Load(fleet, lease, seed, sticky=sticky, only=only, renews_released=isinstance(store, Postgres))
+        load = Load(fleet, lease, seed, sticky=sticky, only=only, light=light, renews_released=isinstance(store, Postgres))
         with closing(load), closing(OutageMonitor(store)) as outages:
             assert _await_grants(load, timeline, 30), "no lock is granted before the first operation"
             store.on_load()
             timeline.run(1.5)
             timeline.began = boot_now()
             for step in sequence:
+                if hosts.zoned and step.operation in store.COMMANDS:
+                    hazard.await_network()
                 began = boot_now()
-                target = fleet if step.operation in OPERATIONS else links if step.operation in network.OPERATIONS else store
+                target = targets.get(step.operation, store)
                 _perform(step, target, timeline)
-                if target is store:
+                if target in (store, hazard):
                     store_steps.append((began, boot_now()))
             timeline.run(links.until - boot_now())
+            hazard.finish()
             timeline.drain(5)
             store.heal()
             result.recovered = bool(timeline.run(20, until=store.is_available))
             if result.recovered:
-                _await_grants(load, timeline, 2 * lease + judge.PAUSE_SLACK)
+                _await_grants(load, timeline, 2 * max_lease + hazard.lateness + judge.PAUSE_SLACK)
                 timeline.run(2)  # for the rivals to try the keys that were held meanwhile
             end = boot_now()
             if result.recovered:
-                result.faults += _left_locked(load, fleet, timeline)
+                result.faults += _left_locked(load, fleet, timeline, max_lease - lease + hazard.lateness)
         result.faults += [("crash", end, f"{name} has exited") for name in fleet.crashed()]
         result.logs = store.logs() | {member.name: "\n".join(life.log.text() for life in member.lives) for member in fleet.started()}
 
     fleet_faults = [fault for member in fleet.members for fault in member.faults]
-    away = outages.spans + links.outages
+    away = outages.spans + links.outages + hazard.cuts
+    unnoticed = [*store.wiped_at, *hazard.traceless]
+    returns = [*getattr(store, "returns", ()), *(healed for _, healed in hazard.cuts)]
     disturbances = [*(moment for moment, _ in timeline.log), *(last for _, last in away)]
-    result.faults += [*judge.overlaps(load.uses, store.wiped_at),
-                      *judge.false_losses(load.uses, lease, away, fleet_faults, store_steps, links.slow, getattr(store, "returns", ()),
-                                          store.wiped_at),
-                      *judge.long_pauses(load.uses, end, lease, disturbances), *judge.revivals(load.revived)]
+    result.faults += [*judge.overlaps(load.uses, unnoticed),
+                      *judge.false_losses(load.uses, lease, away, fleet_faults, store_steps + hazard.cuts, links.slow, returns,
+                                          unnoticed, hazard.removals),
+                      *judge.long_pauses(load.uses, end, max_lease + hazard.lateness, disturbances), *judge.revivals(load.revived)]
     if not store.wiped_at:
         result.faults += judge.falling_tokens(load.uses)
     if not store.wiped_at and not isinstance(store, Redlock):  # where a reader in doubt gets a greater one
