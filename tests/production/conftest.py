@@ -5,7 +5,9 @@ from contextlib import closing
 
 import pytest
 
+from framework.daemon import Daemon
 from framework.stores import STORES, Setup
+from framework.waiting import FIRST_START_TIMEOUT
 from framework.zones import Zones
 
 
@@ -23,6 +25,12 @@ def start_store(stack, folder, zones):
         return store
 
     return start
+
+
+@pytest.fixture
+def start_daemon(stack):
+    """start_daemon(store, link) returns the address of a daemon with default settings."""
+    return lambda store, link: stack.enter_context(Daemon(store.url, env=link.env, within=FIRST_START_TIMEOUT)).address
 
 
 @pytest.fixture

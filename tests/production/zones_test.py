@@ -3,24 +3,25 @@
 
 import pytest
 
-from framework.daemon import Daemon
+from framework.raw_session import RawSession
 from framework.stores import KEY, STORES
 from framework.unary_client import UnaryClient
-from framework.waiting import FIRST_START_TIMEOUT, TIMEOUT, boot_now, until
+from framework.waiting import TIMEOUT, boot_now, boot_to, until
 
 MAX_LEASE = 60
 PAIRS = 20
+MIN_MARGIN = 7.5  # half of cluster-node-timeout, in seconds
 # How long the other servers wait at least before they replace a silent leader, in seconds.
 DETECTION = {"sentinel": 28, "cluster": 14, "etcd": 0.8, "zookeeper": 8}
 
 
 @pytest.fixture
-def connect(stack):
-    def start(store, link):
-        daemon = stack.enter_context(Daemon(store.url, env=link.env, within=FIRST_START_TIMEOUT))
-        return stack.enter_context(UnaryClient(daemon.address))
+def connect(stack, start_daemon):
+    return lambda store, link: stack.enter_context(UnaryClient(start_daemon(store, link)))
 
-    return start
+
+def is_grant(call):
+    return call.exception() is None and call.result().HasField("grant")
 
 
 def grants(client):
@@ -56,6 +57,32 @@ def test_the_other_zones_replace_a_leader_that_is_cut_off(name, start_store, zon
     until(lambda: grants(outside), MAX_LEASE + TIMEOUT, "the daemon outside grants")
     report("Holdfast", seconds_until_another_leads=round(replaced_at - cut_at, 1), seconds_without_grants=round(boot_now() - cut_at, 1))
     assert replaced_at - cut_at >= DETECTION[name]
+
+
+@pytest.mark.parametrize("name", ["sentinel", "cluster"])
+def test_the_longest_lease_on_a_primary_that_is_cut_off_ends_before_its_successor_grants(name, stack, start_store, start_daemon, zones, report):
+    store = start_store(name)
+    zone = zones.zone_of(store.leader())
+    inside, outside = (start_daemon(store, zones.link(place % 3, 0.001)) for place in (zone, zone + 1))
+    hold = stack.enter_context(RawSession(inside, ttl=MAX_LEASE, lease=MAX_LEASE)).acquire(KEY)
+    late, rival = (stack.enter_context(UnaryClient(address)) for address in (inside, outside))
+
+    zones.cut_off(zone)
+    cut_at = boot_now()
+    attempts = []  # they find the last moment at which the old primary promises anything
+    waiter = rival.begin_acquire(KEY, wait=TIMEOUT / 2)
+    while not (waiter.done() and is_grant(waiter)):
+        assert boot_now() < cut_at + 360 + 2 * MAX_LEASE + TIMEOUT, "the daemon outside grants"
+        if waiter.done():
+            waiter = rival.begin_acquire(KEY, wait=TIMEOUT / 2)
+        attempts.append((boot_now(), late.begin_acquire(f"{KEY}{len(attempts)}", lease=MAX_LEASE, timeout=5)))
+        boot_to(boot_now() + 0.25)
+    granted_at = boot_now()
+
+    promises = [sent + attempt.result().grant.lease.ToMilliseconds() / 1000 for sent, attempt in attempts if is_grant(attempt)]
+    margin = granted_at - max(hold.lease_until, *promises)
+    report("Holdfast", seconds_without_grants=round(granted_at - cut_at, 1), seconds_after_the_last_promise=round(margin, 1))
+    assert margin > MIN_MARGIN
 
 
 @pytest.mark.parametrize("name", ["standalone", "redlock", "postgres"])
