@@ -38,14 +38,14 @@ def report(name, workload, samples, daemons):
     return passed
 
 
-def soak(name, folder, minutes, rate):
+def soak(name, folder, minutes, rate, abandoned):
     """Runs in its own process, whose end also ends the servers."""
     store = STORES[name](folder)
     daemons = [Daemon(store.url, "--no-grace", env=ALLOCATOR, ready=False) for _ in range(1 if name == "embedded" else 2)]
     for daemon in daemons:
         daemon.wait_serving(60)
     warm_up(daemons[0].address, store.redis_primaries)
-    workload = Workload(daemons[0].address, daemons[-1].address)
+    workload = Workload(daemons[0].address, daemons[-1].address, abandoned)
     samples = []
     start = boot_now()
     while len(samples) < SAMPLES:
@@ -70,6 +70,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--minutes", type=float, default=10)
     parser.add_argument("--rate", type=float, default=40, help="new keys a second on each store")
+    parser.add_argument("--abandoned", type=int, choices=range(1, 8), default=1, help="of ten locks, how many are left to expire")
     parser.add_argument("--store", action="append", choices=STORES, help="repeatable (default: all)")
     options = parser.parse_args()
     if options.minutes < 2:
@@ -77,7 +78,7 @@ def main():
     print(f"soaking for {options.minutes:g} minutes; columns are the medians of the third and the last quarter", flush=True)
     spawn = multiprocessing.get_context("spawn")
     with tempfile.TemporaryDirectory(prefix="holdfast-") as root:
-        runs = {name: spawn.Process(target=soak, args=(name, tempfile.mkdtemp(dir=root), options.minutes, options.rate))
+        runs = {name: spawn.Process(target=soak, args=(name, tempfile.mkdtemp(dir=root), options.minutes, options.rate, options.abandoned))
                 for name in options.store or STORES}
         for run in runs.values():
             run.start()

@@ -8,6 +8,8 @@ import pathlib
 import re
 import urllib.request
 
+import redis
+
 from framework.etcd_group import EtcdGroup
 from framework.postgres_server import PostgresServer
 from framework.redis_cluster import RedisCluster
@@ -17,12 +19,20 @@ from framework.waiting import until
 from framework.zookeeper_group import ZooKeeperGroup
 
 
+def state_fields(client: redis.Redis) -> int:
+    """Most are the ledger's. A cluster has a state for each slot, which only its primary serves."""
+    if client.info("replication")["role"] != "master":
+        return 0
+    return sum(client.hlen(key) for key in client.execute_command("KEYS", "*#state*"))
+
+
 def redis_gauges(clients):
     totals = collections.Counter()
     for client in clients:
         info = client.info()
         totals.update({
             "store keys": client.dbsize(),
+            "store state fields": state_fields(client),
             "store channels": info["pubsub_channels"] + info.get("pubsubshard_channels", 0),
             "store connections": info["connected_clients"],
             # The replication backlog fills up to its fixed size at its own pace.

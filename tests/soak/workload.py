@@ -30,11 +30,12 @@ def warm_up(address, redis_primaries):
 
 
 class Workload:
-    def __init__(self, address, other_address):
+    def __init__(self, address, other_address, abandoned_tenths):
         self.keys = 0
         self.events = collections.Counter()  # by kind
         self.watch_error = None
         self._address = address
+        self._abandoned = {-tenth % 10 for tenth in range(abandoned_tenths)}  # the last digits of those keys
         self._rounds = itertools.count()
         self._holder = RawSession(address, ttl=30)
         self._waiter = RawSession(other_address, ttl=30)
@@ -48,11 +49,11 @@ class Workload:
         """Locks `count` new keys, and releases those of an earlier round."""
         keys = {number: f"{{{number % 64}}}soak-{number}" for number in range(self.keys, self.keys + count)}
         self.keys += count
-        abandoned = [self._sessionless.begin_acquire(key, lease=2, wait=20) for n, key in keys.items() if n % 10 == 0]
+        abandoned = [self._sessionless.begin_acquire(key, lease=2, wait=20) for n, key in keys.items() if n % 10 in self._abandoned]
         with self._holder.batched():
             acquires = [
                 self._holder.begin_acquire(key, wait=20, note=NOTE, mode=types_pb2.MODE_SHARED if n % 10 == 1 else None)
-                for n, key in keys.items() if n % 10 != 0]
+                for n, key in keys.items() if n % 10 not in self._abandoned]
         holds = self._holds(self._holder, acquires)
         with self._waiter.batched():
             waiters = [self._waiter.begin_acquire(key, wait=50, ordering=types_pb2.ORDERING_FIFO if n % 10 == 2 else None)
