@@ -144,7 +144,8 @@ absl::StatusOr<std::vector<Parameters>> AddressesOf(const Parameters& host, size
   }
   // A name server may change the order with each lookup.
   if (round > 0) std::ranges::sort(addresses);
-  std::ranges::rotate(addresses, addresses.begin() + static_cast<int>(round % addresses.size()));
+  std::rotate(addresses.begin(), addresses.begin() + static_cast<int>(round % addresses.size()),
+              addresses.end());
   return addresses;
 }
 
