@@ -15,7 +15,6 @@ from framework.preload import preload
 from framework.process import Program
 from framework.raw_session import RawSession
 from framework.relay import Relay
-from framework.requests import outcome
 from framework.unary_client import UnaryClient
 from framework.waiting import TIMEOUT, until
 from framework.zones import Zones
@@ -36,8 +35,8 @@ def start_proxy(stack: ExitStack, folder: str, etcd: EtcdGroup) -> str:
 
 def test_the_documented_etcd_user_has_few_records_on_each_lease(stack: ExitStack, folder: str) -> None:
     etcd = stack.enter_context(EtcdGroup(folder))
-    daemon, _ = connect(stack, etcd.require_login())
-    session = stack.enter_context(RawSession(daemon.address, ttl=60, lease=60))
+    daemon = stack.enter_context(Daemon(etcd.require_login(), "--max-lease=1h"))  # so that no etcd lease is replaced for its age
+    session = stack.enter_context(RawSession(daemon.address, ttl=300, lease=3600))
     for pending in [session.begin_acquire(f"k{number}") for number in range(700)]:
         assert pending.result(60).HasField("grant")
     records = json.loads(etcd.run("etcdctl get --prefix holdfast/default/ --write-out=json"))["kvs"]
@@ -90,10 +89,11 @@ def test_an_etcd_follower_serves_while_the_leader_reports_no_lease_ages(stack: E
 
     etcd = stack.enter_context(Relayed(folder, members=2))
     stack.callback(over.set)
-    clients = [connect(stack, f"etcd://127.0.0.1:{port}/holdfast")[1] for port in etcd.members]
-    for key, holder, rival in zip("ab", clients, reversed(clients), strict=True):
-        holder.acquire(key, lease=60)
-        assert outcome(rival.try_acquire(key)) == "BUSY"
+    daemons, clients = zip(*(connect(stack, f"etcd://127.0.0.1:{port}/holdfast") for port in etcd.members), strict=True)
+    for number in range(8):  # half of them are tried at the follower
+        clients[number % 2].acquire(f"k{number}", lease=60, wait=20)
+        assert not clients[1 - number % 2].is_granted(f"k{number}")
+    assert all(daemon.log.text().count("no response from etcd") < 3 for daemon in daemons), "a busy machine explains one or two"
     assert asked.wait(TIMEOUT)
 
 
