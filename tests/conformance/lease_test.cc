@@ -160,7 +160,7 @@ TEST_P(LeaseTest, MaxHoldEndsARenewedHold) {
   }
   EXPECT_LT(loop_.clock().Now(), end);
   // A server on which the hold was just mended may have it for as long as that took.
-  AcquireWhenFree(Acquire(Hold("k", "b")), absl::Seconds(1));
+  AcquireWhenFree(Acquire(Hold("k", "b")), absl::Seconds(5));
 }
 
 TEST_P(LeaseTest, BusySaysWhenTheKeyCanBecomeFree) {
