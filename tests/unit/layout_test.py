@@ -127,7 +127,7 @@ EDGES = {
 # The subfolders of a component, lowest first; "." is the component's own folder. Each includes only itself and earlier ones.
 LAYERS = {
     "src/engine": "api telemetry support records core holding waiting requests multikey observe session lifecycle .",
-    "src/store/redis": "net protocol diagnosis scripting failover requests watch node cluster . linker",
+    "src/store/redis": "net sentinel protocol diagnosis scripting failover requests watch node cluster . linker",
     "server": "process config access rpc codec session fleet loop diagnosis net standard front hold grpc http metrics admin .",
     "client/cli": "common process lease run hold top commands .",
 }

@@ -78,9 +78,9 @@ local function field_of(hash, name)
   end
 end
 
--- Writes the daemon's entry and lists the replicas. `entry` has now, cautious, span, grace, early, opening, life, reclaimed, dated
--- and last_listed, as open.lua names them. Returns for how many ms unlisted replicas may have recent data, the replicas that were
--- listed lately before this call, and how many are connected. Data that has a later listing also has this entry.
+-- Writes the daemon's entry and lists the replicas. `entry` has now, cautious, span, grace, early, opening, life, reclaimed,
+-- dated and last_listed, as open.lua names them. Returns for how many ms unlisted replicas may have recent data, the replicas
+-- that were listed lately before this call, and how many are connected. Data that has a later listing also has this entry.
 local function register(entry)
   local reach = 2 * entry.span + 2 * PAUSE
   redis.call('HSET', KEYS[DAEMONS], entry.life,
