@@ -252,9 +252,7 @@ void Holds::CleanUp(Hold& hold) {
   if (has_ended && !reports_.IsPending(hold)) ctx_.publisher.PublishEnd(hold);
   HoldRef ref = hold.ref();
   ref.epoch = session.cleanup_epoch();
-  const auto* const ending = session.as<session_state::Ending>();
-  const bool timed_out = hold.lease_end <= ctx_.now ||
-                         (ending != nullptr && ReasonOf(ending->status) == Reason::kSessionExpired);
+  const bool timed_out = hold.lease_end <= ctx_.now || session.HasTimedOut();
   ctx_.requests.AddCleanup(*hold.key, std::move(ref),
                            {.timed_out = timed_out && session.MayHaveMoved()});
   RecordAbandoned(hold, ctx_);

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "src/base/limits.h"
+#include "src/base/status.h"
 
 namespace holdfast::engine {
 
@@ -48,6 +49,11 @@ BootTime Session::ends() const {
   // After `opened`, the client counts that span from its `open`, and needs time for a pong.
   if (may_resume_again()) return last_ping + (span - span / 10 - SafetyMargin(span));
   return last_ping + span;
+}
+
+bool Session::HasTimedOut() const {
+  const auto* const end = as<session_state::Ending>();
+  return end != nullptr && ReasonOf(end->status) == Reason::kSessionExpired;
 }
 
 bool Session::BrokeBeforeDataLoss(const Environment& env) const {

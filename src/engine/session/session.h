@@ -234,6 +234,8 @@ struct Session {
   bool stationary() const { return terms.stationary(); }
   // Its client repeats what the broken stream left unanswered, maybe at another daemon.
   bool RepeatsCommandsElsewhere() const { return !epochs.fixed() && channel() == 0; }
+  // It is ending because its client has been absent for too long.
+  bool HasTimedOut() const;
   // The store has lost data since the stream broke, and with it any sign of a takeover.
   bool BrokeBeforeDataLoss(const Environment& env) const;
   // The client may have moved on without the store showing it: the stream has broken, and either
