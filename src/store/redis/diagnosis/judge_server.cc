@@ -40,14 +40,17 @@ void JudgeConnection(const ServerFacts& server, const Check& check) {
   check.Ok(StrCat(server.info.ok() ? product : "reachable", ", round trip ", round_trip));
 }
 
-void JudgeEviction(const Fields& info, const Check& check) {
+void JudgeEviction(const Fields& info, Topology topology, const Check& check) {
   const std::string policy = info.Text("maxmemory_policy");
   if (policy.empty()) return check.Skip("the server does not report maxmemory-policy", "");
   const std::string message = StrCat("maxmemory-policy is ", policy);
   if (policy == "noeviction") return check.Ok(message);
-  const char* const why =
-      "Redis can evict a held lock, which its holder then loses. Locks have an expiry, so the "
-      "volatile-* policies evict them too.";
+  const char* const why = topology == Topology::kCluster && policy.starts_with("allkeys")
+                              ? "On a cluster, this policy can evict every trace of a held lock. "
+                                "The key then has two holders."
+                              : "Redis can evict a held lock, which its holder then loses. Locks "
+                                "have an expiry, so the "
+                                "volatile-* policies evict them too.";
   const char* const fix = "Set maxmemory-policy noeviction, or use a Redis that is not a cache.";
   if (info.Number("maxmemory") == 0) {
     return check.Warn(StrCat(message, "; it takes effect once maxmemory is set"), why, fix);
@@ -155,7 +158,7 @@ void JudgeServer(const ServerFacts& server, const DiagnosisSettings& settings, F
   const auto check = [&](const char* name) { return Check(findings, name, server.address); };
   JudgeConnection(server, check("redis-connection"));
   if (server.info.ok()) {
-    JudgeEviction(*server.info, check("redis-eviction-policy"));
+    JudgeEviction(*server.info, settings.topology, check("redis-eviction-policy"));
     JudgePersistence(server, check("redis-persistence"));
     JudgeMemory(*server.info, check("redis-memory"));
     JudgeDatabase(server, settings, check("redis-database"));

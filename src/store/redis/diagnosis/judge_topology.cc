@@ -71,7 +71,10 @@ void JudgeSplitBrain(const Fields& info, const DiagnosisSettings& settings, cons
   const auto acked = static_cast<int64_t>(settings.acked_replicas);
   if (acked >= replicas) return check.Ok("every replica acknowledges each grant");
   if (settings.confirms_primary)
-    return check.Ok("daemons stop using a primary that they cannot confirm");
+    return check.Ok("daemons from 0.5.0 on stop using a primary that they cannot confirm");
+  if (settings.topology == Topology::kCluster) {
+    return check.Ok("an isolated primary stops; only a forced failover can replace it sooner");
+  }
   const std::string all = StrCat("--replication=acked:", replicas);
   if (acked > 0) {
     return check.Warn(
