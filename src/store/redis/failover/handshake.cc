@@ -5,9 +5,11 @@
 #include <utility>
 
 #include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "src/store/redis/net/unreachable.h"
 #include "src/store/redis/protocol/request_words.h"
+#include "src/store/redis/protocol/timing.h"
 
 namespace holdfast::redis {
 namespace {
@@ -34,6 +36,7 @@ void Handshake::Begin(const Done& done) {
     if (HasValue("CLIENT INFO", reply)) own_address_ = ParseOwnAddress(TextOf(reply));
   });
   Identify([this, done] {
+    SampleClock();
     connection_.Call({"CLIENT", "ID"}, [this, done](const redisReply* reply) {
       if (reply == nullptr) return;
       if (!HasValue("CLIENT ID", reply) && refusal_.empty()) {
@@ -85,6 +88,8 @@ bool Handshake::HasValue(absl::string_view command, const redisReply* reply) {
 
 void Handshake::Identify(const Done& then) {
   server_ = ServerInfo();
+  fastest_sample_.reset();
+  SampleClock();
   connection_.Call({"INFO", "server"}, [this](const redisReply* reply) {
     if (HasValue("INFO", reply)) ParseInfo(TextOf(reply), &server_);
   });
@@ -97,6 +102,31 @@ void Handshake::Identify(const Done& then) {
     }
     then();
   });
+}
+
+void Handshake::SampleClock() {
+  if (used_since_ == BootTime()) return;  // there is no earlier server to compare with
+  connection_.Call({"TIME"}, [this, sent = connection_.last_progress()](const redisReply* reply) {
+    uint32_t seconds = 0;
+    uint32_t micros = 0;
+    if (reply == nullptr || reply->elements != 2 ||
+        !absl::SimpleAtoi(TextOf(reply->element[0]), &seconds) ||
+        !absl::SimpleAtoi(TextOf(reply->element[1]), &micros)) {
+      return;
+    }
+    const BootTime received = connection_.last_progress();
+    if (!fastest_sample_.has_value() ||
+        received - sent < fastest_sample_->received - fastest_sample_->sent) {
+      fastest_sample_ = {int64_t{seconds} * 1000 + micros / 1000, sent, received};
+    }
+  });
+}
+
+bool Handshake::ClockAgrees(int64_t expected_ms, BootTime now) const {
+  if (!fastest_sample_.has_value()) return false;
+  const auto& [server_ms, sent, received] = *fastest_sample_;
+  const absl::Duration lead = absl::Milliseconds(server_ms - expected_ms);
+  return lead + (now - sent) < kClockSkew && lead + (now - received) > -kClockSkew;
 }
 
 // Commands that the server has not read yet die with their connection. Client ids are unique only

@@ -50,15 +50,26 @@ class Handshake {
   // `away_for`: the time since this daemon last wrote to the server; nullopt if it never has.
   Evidence EvidenceOfLoss(std::optional<absl::Duration> away_for, bool replica_may_lag) const;
 
+  // Whether the server's clock is surely within kClockSkew of `expected_ms` at `now`. Two round
+  // trips of the handshake read that clock, so one slow request does not matter.
+  bool ClockAgrees(int64_t expected_ms, BootTime now) const;
+
   const ServerInfo& server() const { return server_; }
   std::string incarnation() const { return server_.Incarnation(); }
   // The addresses under which a former primary may have listed this server, separated by a space.
   std::string Addresses() const;
 
  private:
+  struct ClockSample {
+    int64_t server_ms;
+    BootTime sent;
+    BootTime received;
+  };
+
   // Returns whether the reply has a value. After a transient error the handshake fails.
   bool HasValue(absl::string_view command, const redisReply* reply);
   void Identify(const Done& then);
+  void SampleClock();
   void ClosePrevious();
   void LoadScripts(const Done& done);
   void Finish(const Done& done);
@@ -69,6 +80,7 @@ class Handshake {
   const LogFunction log_;
 
   ServerInfo server_;
+  std::optional<ClockSample> fastest_sample_;
   std::string own_address_;
   bool is_new_ = true;
   std::string refusal_;  // why the server denied a command; empty if it did not

@@ -63,7 +63,11 @@ void RecoveryDriver::Open(const Observed& observed, std::function<void(const red
                 open_arg::kCautious == 16 && open_arg::kEnd == 17);
   const BootTime now = parts_.clock.Now();
   const Recovery::Facts facts = parts_.recovery.FactsForOpen(now);
-  const std::optional<int64_t> clock_ms = parts_.server_clock.Now();
+  std::string clock;
+  if (const std::optional<int64_t> expected = parts_.server_clock.Now()) {
+    clock =
+        parts_.handshake.ClockAgrees(*expected, now) ? std::string(kYes) : absl::StrCat(*expected);
+  }
   const Handshake::Evidence evidence = parts_.handshake.EvidenceOfLoss(
       facts.last_marker.empty() ? std::nullopt : std::optional(facts.since_write),
       observed.replica_may_lag);
@@ -79,7 +83,7 @@ void RecoveryDriver::Open(const Observed& observed, std::function<void(const red
                           absl::StrCat(observed.token),
                           facts.instance,
                           parts_.handshake.Addresses(),
-                          clock_ms.has_value() ? absl::StrCat(*clock_ms) : "",
+                          clock,
                           facts.last_marker,
                           MillisText(facts.max_lease),
                           MillisText(facts.holds_for),

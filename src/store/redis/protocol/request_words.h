@@ -70,7 +70,9 @@ enum Position : size_t {
   kToken,                      // the greatest fencing token that it has seen
   kInstance,                   // the daemon's name in the registry
   kAddress,                    // of the server, as its primary had it listed
-  kClock,       // ms since 1970 by the previous server's clock; empty: there was none
+  // Ms since 1970 by the previous server's clock. Empty: there was none. kYes: the daemon has found
+  // that the two agree.
+  kClock,
   kLastMarker,  // that this daemon used last, with its opening; or empty
   kMaxLease,    // ms: the greatest --max-lease among the daemons under that marker
   kHoldsFor,    // ms until the last lease ends that it has granted or renewed

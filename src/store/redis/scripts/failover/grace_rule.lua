@@ -56,7 +56,7 @@ return function(facts)
       pause_until(replaced_at + facts.span, 'the promoted replica does not know every daemon')
     elseif early and not facts.same_clock then
       -- Only a daemon that used the parent can end the grace period, so a new one need not know.
-      pause_until(replaced_at + facts.span, 'the primary has changed, and its clock differs from the previous one')
+      pause_until(replaced_at + facts.span, 'the primary has changed, and its clock differs or it is too slow to compare')
     end
     if not (early and facts.registered) then pause_until(facts.holds_until, 'this daemon last used another server') end
   end

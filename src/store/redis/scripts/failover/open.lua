@@ -106,7 +106,7 @@ if not registration.visit_entries(cautious, function(name) others = others or na
 local facts = {now = now, span = span, grace = stored_grace, early = (stored_early or '') ~= '', opened_at = opened_at,
   raised_by = (lost_since or stored_grace > now) and span - stored_span or 0, left_at = now - ARGV[OPEN_LEFT],
   holds_until = now + ARGV[OPEN_HOLDS_FOR], no_grace = ARGV[OPEN_NO_GRACE] == YES,
-  same_clock = math.abs((tonumber(ARGV[OPEN_CLOCK]) or 0) - now) < CLOCK_SKEW}
+  same_clock = ARGV[OPEN_CLOCK] == YES or math.abs((tonumber(ARGV[OPEN_CLOCK]) or 0) - now) < CLOCK_SKEW}
 if stored_inc == inc then
   facts.marker, facts.doubt = 'same', doubt_of_tenure
   epoch = math.max(tonumber(ARGV[OPEN_EPOCH]) or -1, tonumber(epoch or '') or -1)
