@@ -22,7 +22,8 @@ class Scenario {
       : world_(*world),
         in_cluster_(topology == Topology::kCluster),
         has_sentinels_(topology == Topology::kSentinel),
-        servers_(world, topology, 1 + world_.Below(2)),
+        replicas_(topology == Topology::kAddress && world_.Chance(10) ? 0 : 1 + world_.Below(2)),
+        servers_(world, topology, replicas_),
         checker_(world) {}
 
   void Run();
@@ -51,6 +52,7 @@ class Scenario {
   void Failback();
   void CutZone();
   void Restart();
+  void RestartBetweenJobs();
   void Flush();
   void Evict();
   void StepClock();
@@ -72,9 +74,10 @@ class Scenario {
   World& world_;
   const bool in_cluster_;
   const bool has_sentinels_;
+  const size_t replicas_;
   Servers servers_;
   Checker checker_;
-  const size_t acked_replicas_ = world_.Chance(10) ? 1 : 0;
+  const size_t acked_replicas_ = replicas_ > 0 && world_.Chance(10) ? 1 : 0;
   const size_t sessionless_percent_ = world_.Chance(50) ? 30 : 0;
   const size_t semaphore_percent_ = world_.Chance(30) ? 100 : 20;
   std::vector<std::unique_ptr<Daemon>> daemons_;
@@ -107,6 +110,7 @@ void Scenario::Run() {
 
 void Scenario::InjectFault() {
   const size_t cluster_only = in_cluster_ ? 1 : 0;
+  const size_t replicated = replicas_ > 0 ? 1 : 0;
   const Fault faults[] = {
       {"crash", 10, &Scenario::Crash},
       {"second failover", 6, &Scenario::CrashTwice},
@@ -114,11 +118,12 @@ void Scenario::InjectFault() {
       {"failback", 6, &Scenario::Failback},
       {"cut zone", has_sentinels_ ? 16U : 0U, &Scenario::CutZone},
       {"restart", 3, &Scenario::Restart},
+      {"restart between jobs", 40 * (1 - replicated), &Scenario::RestartBetweenJobs},
       {"flush", 1, &Scenario::Flush},
       {"eviction", 6, &Scenario::Evict},
       {"stall", 2, &Scenario::Stall},
-      {"lag", 5, &Scenario::LagReplica},
-      {"replica restart", 2, &Scenario::RestartReplica},
+      {"lag", 5 * replicated, &Scenario::LagReplica},
+      {"replica restart", 2 * replicated, &Scenario::RestartReplica},
       {"script flush", 1, &Scenario::FlushScripts},
       {"slot migration", 12 * cluster_only, &Scenario::MigrateSlot},
       {"slot reassignment", 6 * cluster_only, &Scenario::ReassignSlots},
@@ -252,6 +257,14 @@ void Scenario::Restart() {
   Server& primary = servers_.PrimaryOf(AnyShard());
   servers_.Kill(primary);
   RestartLater(primary);
+}
+
+// No daemon sees the restart, as with the sidecars of scheduled jobs.
+void Scenario::RestartBetweenJobs() {
+  for (const auto& daemon : daemons_) daemon->Exit(/*cleanly=*/world_.Chance(50));
+  Restart();
+  world_.Run(world_.Millis(0, 10'000));
+  StartDaemon();
 }
 
 void Scenario::Flush() {

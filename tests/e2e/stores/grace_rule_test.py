@@ -3,7 +3,11 @@
 import json
 import pathlib
 
-from framework.redis_server import RedisServer
+import pytest
+
+from framework.daemon import Daemon
+from framework.redis_server import RedisNode, RedisServer
+from framework.waiting import TIMEOUT, until
 
 RULE = pathlib.Path(__file__).resolve().parents[3] / "src/store/redis/scripts/failover/grace_rule.lua"
 CALL = "local rule = (function() %s end)() local grace, early = rule(cjson.decode(ARGV[1])) return {grace, early and 1 or 0}"
@@ -14,6 +18,7 @@ SETTLED = {"now": NOW, "span": 60, "marker": "same", "grace": 0, "early": False,
            "origin": "here", "left_at": 995, "holds_until": 1020, "registered": True, "missed_reset": False,
            "same_clock": True, "no_grace": False}
 PROMOTED = {"marker": "other", "origin": "parent"}
+RESTARTED = {"marker": "other", "origin": "new", "doubt": "no replica"}
 JUST_OPENED = {"origin": "parent", "opened_at": 998, "grace": 1058, "early": True}
 
 CASES = {
@@ -37,6 +42,9 @@ CASES = {
     "a daemon that slept through old failovers": ({"origin": "elsewhere", "left_at": 50, "holds_until": 0}, NONE),
     "a daemon that went on at the old primary": ({"origin": "parent", "early": True}, (1020, 0)),
     "a flush": ({"marker": "none", "uptime": 500}, (FULL, 0)),
+    "a restart long ago": ({**RESTARTED, "uptime": 500}, NONE),
+    "a recent restart": ({**RESTARTED, "uptime": 20}, (1040, 0)),
+    "a restart during a longer grace period": ({**RESTARTED, "uptime": 20, "grace": 1050, "early": True}, (1050, 0)),
     "an old, empty server": ({"marker": "none", "origin": "new", "uptime": 500}, NONE),
     "a young server": ({"marker": "none", "origin": "new", "uptime": 20}, (1040, 0)),
     "an empty server with a past": ({"marker": "none", "origin": "new", "doubt": "flushed"}, (FULL, 0)),
@@ -50,3 +58,25 @@ def test_each_case_gets_its_grace_period(folder):
         decided = {name: tuple(server.client.eval(CALL % RULE.read_text(), 0, json.dumps(SETTLED | facts)))
                    for name, (facts, _) in CASES.items()}
     assert decided == {name: expected for name, (_, expected) in CASES.items()}
+
+
+@pytest.mark.parametrize("past", ["alone", "had a replica", "restored elsewhere"])
+def test_a_new_daemon_counts_from_the_restart_only_on_a_server_that_was_alone(folder, stack, past):
+    def node(*options):
+        return stack.enter_context(RedisNode(folder, *options)).start()
+
+    disk = ("--dir", folder, "--dbfilename", "kept.rdb")
+    server = node(*disk)
+    if past == "had a replica":
+        replica = node("--replicaof", "127.0.0.1", server.port)
+        until(lambda: replica.client.info("replication")["master_link_status"] == "up", TIMEOUT, "it follows")
+    with Daemon(f"redis://127.0.0.1:{server.port}", "--no-grace", "--max-lease=2s"):
+        server.client.save()
+    if past == "had a replica":
+        replica.kill()
+    server.kill()
+    server = node(*disk) if past == "restored elsewhere" else server.start()
+    until(lambda: server.client.info("server")["uptime_in_seconds"] > 3, TIMEOUT, "every lease has ended")
+    with Daemon(f"redis://127.0.0.1:{server.port}", "--max-lease=2s") as daemon:
+        reason = "restarted over --max-lease ago; grace for 0" if past == "alone" else "previous primary; grace for 2s"
+        assert reason in daemon.log.wait_for("incarnation")

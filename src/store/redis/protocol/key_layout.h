@@ -177,6 +177,8 @@ inline constexpr absl::string_view kLedger = "=";
 inline constexpr absl::string_view kReaped = "reaped";
 // Until when the registry may lack a daemon, because it or the replica list was found missing.
 inline constexpr absl::string_view kPartial = "partial";
+// The incarnation that was last opened, a space, and its server's own address.
+inline constexpr absl::string_view kAddress = "address";
 // Until when the ledger may have an entry of a lock that a daemon older than 0.5.0 has released. In
 // a cluster it is a field of #node.
 inline constexpr absl::string_view kMixedUntil = "mixed_until";

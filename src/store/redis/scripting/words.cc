@@ -199,6 +199,7 @@ absl::Span<const Word> SharedWords() {
       {"STATE_WATCHED_UNTIL", LuaString(state_field::kWatchedUntil), Side::kScripts},
       {"LEDGER", LuaString(state_field::kLedger), Side::kScripts},
       {"STATE_REAPED", LuaString(state_field::kReaped), Side::kScripts},
+      {"STATE_ADDRESS", LuaString(state_field::kAddress), Side::kScripts},
       {"STATE_MIXED_UNTIL", LuaString(state_field::kMixedUntil), Side::kBoth},
       {"STATE_PARTIAL", LuaString(state_field::kPartial), Side::kScripts},
       {"STATE_LISTED", LuaString(state_field::kListed), Side::kScripts},

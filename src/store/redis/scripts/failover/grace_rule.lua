@@ -9,7 +9,7 @@
 --   opened_at      when this incarnation's latest grace period began
 --   doubt          why the server is not a promoted, up-to-date replica ('other') or not new and intact ('none'), or why it
 --                  may not have been the primary throughout ('same'); nil if there is no such reason
---   uptime         of the server ('none')
+--   uptime         of the server ('none'), or of one that has restarted and never had a replica ('other', for a new daemon)
 --   raised_by      by how much this daemon raises the longest lease that the running grace period has to cover
 --   origin         the daemon's last marker: 'new' (it has none), 'here' (of this incarnation), 'parent' (the one that the
 --                  data had when this server was promoted) or 'elsewhere'
@@ -29,7 +29,10 @@ return function(facts)
     if ends > now and (early or ends > grace) then grace, early, why = math.max(grace, ends), false, reason end
   end
 
-  if facts.marker == 'other' then
+  if facts.marker == 'other' and facts.uptime then
+    grace, early = math.max(grace, facts.uptime > facts.span and 0 or full - facts.uptime), false
+    why = grace > now and 'the server restarted less than --max-lease ago' or 'the server restarted over --max-lease ago'
+  elseif facts.marker == 'other' then
     local doubt = facts.doubt or facts.grace > now and 'the previous primary was still in a grace period'
     grace, early = full, not doubt
     why = doubt and 'the primary has changed, and ' .. doubt or 'a replica was promoted; this may end early'

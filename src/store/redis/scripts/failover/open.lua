@@ -64,7 +64,8 @@ local opened_at = seconds and seconds * 1000 + math.floor(micros / 1000) or 0
 
 -- A state without a parent was never opened: it is new, or check_marker has begun it with a full grace period.
 if parent and registration.note_if_missing(now, span) then stored_early = '' end
-local partial_until, last_listed = unpack(redis.call('HMGET', state, STATE_PARTIAL, STATE_LISTED))
+local partial_until, last_listed, stored_address = unpack(redis.call('HMGET', state, STATE_PARTIAL, STATE_LISTED, STATE_ADDRESS))
+local own_address = string.match(ARGV[OPEN_ADDRESS], ' .+')
 
 -- When replicas were last listed, which dates the data; and when this server was one of them.
 local dated, listed_itself, listed_by = 0, 0, ''
@@ -97,6 +98,13 @@ if (tonumber(ARGV[OPEN_EPOCH]) or 0) > (tonumber(epoch or '') or math.huge) then
   doubt_of_tenure = 'the sentinels have failed over to another server and back'
 end
 
+-- Whether this server has restarted with its own data, and no other can have served in its place.
+local function has_restarted_alone()
+  return own_address and stored_address == stored_inc .. own_address and not last_listed and dated == 0 and not partial_until
+    and ARGV[OPEN_EPOCH] == '' and not registration.is_of_shard() and not doubt_of_tenure
+    and type(said) == 'string' and string.find(said, 'connected_slaves:0', 1, true)
+end
+
 local life, others = ARGV[OPEN_LIFE], false
 local entry_until, reclaimed = string.match(redis.call('HGET', KEYS[DAEMONS], life) or '', '^(%d+) (.*)$')
 entry_until = tonumber(entry_until or 0)
@@ -113,6 +121,8 @@ if stored_inc == inc then
 elseif stored_inc then
   facts.marker, facts.doubt = 'other', doubt_of_daemons()
   parent, parent_resets, epoch = stored_inc .. '/' .. (opening or ''), resets, tonumber(ARGV[OPEN_EPOCH]) or -1
+  facts.uptime = last_marker == '' and has_restarted_alone() and unspoilt_uptime()
+  if facts.uptime then parent = nil end -- so a daemon that ran before makes the grace period a full one
 else
   local uptime, doubt = unspoilt_uptime()
   facts.marker, facts.uptime, facts.doubt = 'none', uptime, not uptime and doubt or nil
@@ -132,7 +142,7 @@ if not opening or facts.marker ~= 'same' or grace > stored_grace then opening = 
 redis.call('HDEL', state, '') -- as in registry.lua
 redis.call('HSET', state, STATE_FORMAT, FORMAT, STATE_INCARNATION, inc, STATE_GRACE, string.format(INT, grace),
   STATE_MAX_LEASE, string.format(INT, span), STATE_OPENING, opening, STATE_EARLY, early and '0' or '', STATE_CALM, '',
-  STATE_PARENT, parent or '', STATE_PARENT_RESETS, parent_resets or 0,
+  STATE_PARENT, parent or '', STATE_PARENT_RESETS, parent_resets or 0, STATE_ADDRESS, inc .. (own_address or ''),
   STATE_EPOCH, epoch >= 0 and string.format(INT, epoch) .. ' ' .. inc or '')
 if tonumber(ARGV[OPEN_TOKEN]) > (tonumber(token or 0) or math.huge) then
   redis.call('HSET', state, STATE_TOKEN, ARGV[OPEN_TOKEN])
