@@ -187,6 +187,11 @@ absl::Status HoldDatabase::Write(const std::vector<Change>& changes) {
   return status;
 }
 
+absl::Status HoldDatabase::Sync() {
+  const int code = mdb_env_sync(env_.get(), /*force=*/1);
+  return code == 0 ? absl::OkStatus() : Failed("LMDB", code);
+}
+
 absl::Status HoldDatabase::TryWrite(const std::vector<Change>& changes) {
   plan_.clear();
   const uint64_t first_new_row = next_row_;

@@ -3,7 +3,7 @@
 // Stores the embedded store's records of held keys in an LMDB file, so that locks survive a restart
 // of the daemon. Transactions skip fsync, so no request waits for the disk. The page cache keeps
 // them if the daemon is killed, but not if the machine crashes. So the file is marked with the boot
-// id, and is not read after a reboot (state_folder.h). It never shrinks.
+// id, and is read after a reboot only if it was synced (state_folder.h). It never shrinks.
 //
 // Only one thread of one process may use it; the state directory's lock ensures that.
 #pragma once
@@ -38,7 +38,7 @@ class HoldDatabase {
   static absl::StatusOr<std::unique_ptr<HoldDatabase>> Create(const std::string& path,
                                                               absl::string_view boot_id,
                                                               size_t max_bytes);
-  // Reads a file that was written in this boot. After any failure, `records` must not be used.
+  // Reads a file that was written in that boot. After any failure, `records` must not be used.
   static absl::StatusOr<std::unique_ptr<HoldDatabase>> Load(const std::string& path,
                                                             absl::string_view boot_id,
                                                             size_t max_bytes,
@@ -49,6 +49,9 @@ class HoldDatabase {
   // too. On a full disk that holds only if the file has no holes, because LMDB may count a page as
   // free that was never written.
   absl::Status Write(const std::vector<Change>& changes);
+
+  // Returns once all writes are on disk.
+  absl::Status Sync();
 
   // The number of stored keys.
   size_t size() const { return rows_.size(); }

@@ -178,7 +178,8 @@ absl::Status MemoryStore::OpenFolder(FolderContents* contents) {
                         .no_grace = options_.no_grace,
                         .empty_means_lost = options_.empty_means_lost,
                         .boot_id = options_.boot_id.empty() ? ReadBootId() : options_.boot_id,
-                        .max_bytes = options_.max_bytes};
+                        .max_bytes = options_.max_bytes,
+                        .unix_millis = options_.wall_clock->UnixMillis()};
   auto folder = StateFolder::Open(std::move(options), options_.clock->Now(), contents);
   if (!folder.ok()) return folder.status();
   folder_ = *std::move(folder);
@@ -193,6 +194,10 @@ void MemoryStore::Stop() {
     // Returns the rest of the reserved range, so that tokens do not run ahead of the clock.
     if (folder_ != nullptr && tokens_->last() > 0) {
       folder_->ReserveTokens(tokens_->last() + 1).IgnoreError();
+    }
+    // If this fails, a start after a reboot has a grace period.
+    if (folder_ != nullptr) {
+      folder_->RecordStop(options_.clock->Now(), options_.wall_clock->UnixMillis()).IgnoreError();
     }
   }
   pending_.clear();

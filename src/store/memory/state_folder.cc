@@ -63,6 +63,26 @@ std::string WrongTypeNote(const std::vector<KeyName>& wrong_type_keys) {
   return wrong_type_keys.size() > kMaxKeysInNote ? summary + ", ..." : summary;
 }
 
+// Two boot clocks cannot be compared, so leases continue as if no time had passed. Only a block
+// that outlasts them, such as a minimum hold of hours, counts `downtime` by the time of day.
+void MoveTimes(BootTime from, BootTime to, absl::Duration downtime, absl::Duration max_lease,
+               table::KeyRecord& record) {
+  const auto move_block = [&](BootTime& end) {
+    const absl::Duration left = end - from;
+    end = left > absl::ZeroDuration() ? to + std::max(left - downtime, std::min(left, max_lease))
+                                      : BootTime();
+  };
+  move_block(record.kept_until);
+  std::ranges::for_each(record.kept_permits, move_block);
+  for (size_t i = 0; i < record.holds.size(); ++i) {
+    table::HoldRecord& hold = record.holds.Change(i);
+    for (BootTime* time : {&hold.granted_at, &hold.deadline, &hold.max_hold_end}) {
+      if (!time->is_infinite()) *time = to + (*time - from);
+    }
+    move_block(hold.min_until);
+  }
+}
+
 absl::StatusOr<int> LockFolder(const std::string& folder) {
   const std::string path = absl::StrCat(folder, "/", kLock);
   const int fd = open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
@@ -89,6 +109,9 @@ struct StateFolder::Header {
   BootTime opened_at;
   BootTime grace_until;
   absl::Duration max_lease;
+  // Of an orderly stop. Every release writes a header without them before it grants anything.
+  std::optional<BootTime> stopped_at = std::nullopt;
+  int64_t stopped_unix_millis = 0;
 };
 
 std::string ReadBootId() {
@@ -140,6 +163,10 @@ absl::Status StateFolder::Recover(FolderContents* contents) {
   Header found;
   absl::Status header_status = ReadHeader(&found);
   if (ReasonOf(header_status) == Reason::kUnsupported) return header_status;
+  if (found.stopped_at.has_value() && !options_.boot_id.empty() &&
+      found.boot_id != options_.boot_id) {
+    header_status = MoveToThisBoot(&found);
+  }
 
   std::string loss = header_status.ok() ? LoadHolds(found, &contents->records)
                                         : std::string(header_status.message());
@@ -169,6 +196,32 @@ absl::Status StateFolder::Recover(FolderContents* contents) {
   if (!holds.ok()) return holds.status();
   holds_ = *std::move(holds);
   return absl::OkStatus();
+}
+
+// The header comes last. Until then the holds' boot id does not match it, which counts as a loss.
+absl::Status StateFolder::MoveToThisBoot(Header* found) {
+  std::vector<NamedRecord> records;
+  absl::Status status =
+      HoldDatabase::Load(PathOf(kHolds), found->boot_id, options_.max_bytes, &records).status();
+  if (!status.ok()) return status;
+  const absl::Duration downtime = std::max(
+      absl::Milliseconds(options_.unix_millis) - absl::Milliseconds(found->stopped_unix_millis),
+      absl::ZeroDuration());
+  const BootTime stopped_at = *std::exchange(found->stopped_at, std::nullopt);
+  std::vector<HoldDatabase::Change> changes;
+  changes.reserve(records.size());
+  for (NamedRecord& named : records) {
+    if (!table::IsInRange(named.record, stopped_at)) {
+      return absl::DataLossError("the state from before the last reboot is damaged");
+    }
+    MoveTimes(stopped_at, opened_at_, downtime, found->max_lease, named.record);
+    changes.push_back({&named.name, &named.record});
+  }
+  const auto holds = HoldDatabase::Create(PathOf(kHolds), options_.boot_id, options_.max_bytes);
+  found->boot_id = options_.boot_id;
+  found->opened_at = opened_at_;
+  found->grace_until = opened_at_ + (found->grace_until - stopped_at);
+  return holds.ok() ? (*holds)->Write(changes) : holds.status();
 }
 
 std::string StateFolder::LoadHolds(const Header& found, std::vector<NamedRecord>* records) {
@@ -227,18 +280,28 @@ absl::Status StateFolder::ReadHeader(Header* found) const {
   found->boot_id = boot->get_ref<const std::string&>();
   found->opened_at = BootTime::FromNanos(*opened);
   // No grace period is longer than this, and the stored one has already begun.
-  found->grace_until = std::min(BootTime::FromNanos(*grace), opened_at_ + limits::kMaxMaxLease);
+  found->grace_until = std::min(
+      BootTime::FromNanos(*grace),
+      (found->boot_id == options_.boot_id ? opened_at_ : found->opened_at) + limits::kMaxMaxLease);
+  if (const auto stopped = Number(object, "stopped_at_ns"); *opened >= 0 && stopped >= opened) {
+    found->stopped_at = BootTime::FromNanos(*stopped);
+    found->stopped_unix_millis = Number(object, "stopped_unix_ms").value_or(options_.unix_millis);
+  }
   found->max_lease =
       std::clamp(absl::Milliseconds(*lease), absl::ZeroDuration(), limits::kMaxMaxLease);
   return absl::OkStatus();
 }
 
 absl::Status StateFolder::WriteHeader(const Header& header) const {
-  const json object = {{"format", kFolderFormat},
-                       {"boot_id", header.boot_id},
-                       {"opened_at_ns", header.opened_at.nanos()},
-                       {"grace_until_ns", header.grace_until.nanos()},
-                       {"max_lease_ms", absl::ToInt64Milliseconds(header.max_lease)}};
+  json object = {{"format", kFolderFormat},
+                 {"boot_id", header.boot_id},
+                 {"opened_at_ns", header.opened_at.nanos()},
+                 {"grace_until_ns", header.grace_until.nanos()},
+                 {"max_lease_ms", absl::ToInt64Milliseconds(header.max_lease)}};
+  if (header.stopped_at.has_value()) {
+    object["stopped_at_ns"] = header.stopped_at->nanos();
+    object["stopped_unix_ms"] = header.stopped_unix_millis;
+  }
   return WriteDurably(options_.path, kHeader, object.dump() + "\n");
 }
 
@@ -251,6 +314,16 @@ absl::Status StateFolder::EndGrace() {
                       .opened_at = opened_at_,
                       .grace_until = BootTime(),
                       .max_lease = options_.max_lease});
+}
+
+absl::Status StateFolder::RecordStop(BootTime now, int64_t unix_millis) {
+  Header header;
+  absl::Status status = ReadHeader(&header);
+  status.Update(holds_->Sync());
+  header.stopped_at = now;
+  header.stopped_unix_millis = unix_millis;
+  // Another daemon may have made a new directory under this name.
+  return status.ok() && header.opened_at == opened_at_ ? WriteHeader(header) : status;
 }
 
 std::string StateFolder::PathOf(const char* name) const {

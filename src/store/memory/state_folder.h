@@ -3,16 +3,16 @@
 // The state directory, in which the embedded store keeps what must outlive the daemon:
 //
 //   lock        flock'ed while a daemon uses the directory
-//   state.json  the format, the boot id, the longest lease, an unfinished grace period
+//   state.json  the format, the boot id, the longest lease, a grace period, an orderly stop
 //   tokens      the end of the reserved range of fencing tokens
 //   holds.lmdb  the held keys (hold_database.h)
 //   history/    the keys' history and the daemon's last heartbeat (memory_directory.h)
 //
-// Deadlines are on the boot clock, so holds are restored only in the boot that wrote them. After a
-// reboot, or if state.json or holds.lmdb is unreadable, they are discarded and a grace period
-// begins. If only `tokens` is unreadable, they are kept, but a grace period begins too. state.json
-// is written durably before the holds file is recreated, so if a start is killed halfway, the next
-// one still has that grace period.
+// Deadlines are on the boot clock, and move to another boot's only after an orderly stop. After any
+// other reboot, or if state.json or holds.lmdb is unreadable, holds are discarded and a grace
+// period begins. If only `tokens` is unreadable, they are kept, but a grace period begins too.
+// state.json is written durably before the holds file is recreated, so if a start is killed
+// halfway, the next one still has that grace period.
 //
 // A missing or empty directory is either new or was discarded. Only the operator knows which, and
 // says so with FolderOptions::empty_means_lost.
@@ -46,6 +46,7 @@ struct FolderOptions {
   std::string boot_id;
   // How big holds.lmdb may grow.
   size_t max_bytes = size_t{4} << 30;
+  int64_t unix_millis = 0;  // the time of day at the start
 };
 
 // What a start finds.
@@ -79,6 +80,8 @@ class StateFolder {
   }
   // Records the end of the grace period. No lease longer than this daemon's can be valid then.
   absl::Status EndGrace();
+  // Makes the holds survive a reboot too. Nothing may be written afterwards.
+  absl::Status RecordStop(BootTime now, int64_t unix_millis);
 
  private:
   struct Header;
@@ -94,6 +97,9 @@ class StateFolder {
   std::string ReadTokens(int64_t* last_token) const;
   absl::Status Initialize(bool made, FolderContents* contents);
   absl::Status Recover(FolderContents* contents);
+  // Rewrites the state of an orderly stop in another boot as if it were of this one, and `found`
+  // with it. If that fails, a grace period follows.
+  absl::Status MoveToThisBoot(Header* found);
 
   const FolderOptions options_;
   const int lock_fd_;

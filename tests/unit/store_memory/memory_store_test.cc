@@ -210,6 +210,57 @@ TEST_F(MemoryStoreTest, AnotherBootForgetsHoldsAndWaitsForTheLongestLeaseEverAll
   EXPECT_GT(Token(Ref("bob")), token);
 }
 
+TEST_F(MemoryStoreTest, AnOrderlyStopCarriesHoldsToAnotherBootOnce) {
+  Start();
+  const AcquireOp held = Take(Ref("alice"), absl::Seconds(30));
+  const int64_t token = std::get<Granted>(Do(held).result).token;
+  for (const auto& [key, hours] : {std::pair("hourly", 1), std::pair("daily", 23)}) {
+    AcquireOp job = Take(Ref("alice", "hold", key));
+    job.min_hold = absl::Hours(hours);
+    Do(job);
+    Do(Give(job.hold));
+  }
+  Pass(absl::Seconds(10));
+  Stop();
+
+  options_.boot_id = "boot-2";
+  clock_.now = BootTime::FromNanos(500);
+  wall_clock_.millis += 7'200'000;
+  for (int start = 0; start < 2; ++start) {
+    Start();
+    ASSERT_EQ(Grace(), absl::ZeroDuration());
+    const auto free_in = [&](const char* key) {
+      return std::get<Busy>(Do(Take(Ref("bob", "other", key))).result).free_in;
+    };
+    EXPECT_EQ(free_in("key"), absl::Seconds(20));
+    EXPECT_EQ(free_in("hourly"), kMaxLease);
+    EXPECT_EQ(free_in("daily"), absl::Hours(21) - absl::Seconds(10));
+    EXPECT_TRUE(std::holds_alternative<Renewed>(Do(RenewOp{held.hold, absl::Seconds(1)}).result));
+    EXPECT_GT(Token(Ref("bob", "other", start == 0 ? "first" : "second")), token);
+    Kill();
+  }
+  options_.boot_id = "boot-3";
+  Start();
+  EXPECT_EQ(Grace(), kMaxLease);
+}
+
+TEST_F(MemoryStoreTest, AnOrderlyStopCarriesAGracePeriodAndExcusesNoDamage) {
+  options_.empty_means_lost = true;
+  Pass(absl::Hours(1000));
+  Start();
+  Pass(absl::Seconds(20));
+  Stop();
+  options_.boot_id = "boot-2";
+  clock_.now = BootTime::FromNanos(500);
+  Start();
+  EXPECT_EQ(Grace(), absl::Seconds(40));
+  Stop();
+  options_.boot_id = "boot-3";
+  Overwrite("holds.lmdb", "");
+  Start();
+  EXPECT_EQ(Grace(), kMaxLease);
+}
+
 TEST_F(MemoryStoreTest, AGracePeriodGoesOnOverARestart) {
   options_.empty_means_lost = true;
   Start();
