@@ -102,9 +102,14 @@ void WarnIfOpenToAll(const std::vector<ListenSocket>& sockets, const Options& op
 }
 
 StoreOptions StoreOptionsOf(const Options& options, const std::string& daemon_id) {
-  return {options.store,    options.redis_prefix,      options.max_lease,
-          options.no_grace, options.empty_state_grace, options.acked_replicas,
-          daemon_id};
+  return {options.store,
+          options.redis_prefix,
+          options.max_lease,
+          options.no_grace,
+          options.empty_state_grace,
+          options.acked_replicas,
+          daemon_id,
+          std::min(options.session_lease, options.max_lease)};
 }
 
 // Where it serves, and what to try next. Parsed by nobody but for the `serving:`, `admin:` and

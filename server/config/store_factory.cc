@@ -294,6 +294,7 @@ Findings DiagnoseRedisServers(const StoreOptions& options, bool info_only,
                                 {.prefix = options.redis_prefix,
                                  .max_lease = options.max_lease,
                                  .acked_replicas = options.acked_replicas,
+                                 .session_lease = options.session_lease,
                                  .info_only = info_only},
                                 timer);
   }
@@ -304,9 +305,11 @@ Findings DiagnoseRedis(const StoreOptions& options, const ProbeTimer& timer) {
   return DiagnoseRedisServers(options, /*info_only=*/false, timer);
 }
 
-Findings DiagnoseRedisEviction(const StoreOptions& options, const ProbeTimer& timer) {
+Findings DiagnoseRedisAtStart(const StoreOptions& options, const ProbeTimer& timer) {
   Findings findings = DiagnoseRedisServers(options, /*info_only=*/true, timer);
-  std::erase_if(findings, [](const Finding& one) { return one.check != "redis-eviction-policy"; });
+  std::erase_if(findings, [](const Finding& one) {
+    return one.check != "redis-eviction-policy" && one.check != "redis-failover-time";
+  });
   return findings;
 }
 
@@ -387,7 +390,7 @@ struct StoreKind {
   decltype(CheckStoreUrl)& check_url;  // of a URL that fits one of the schemes
   decltype(MakeStore)& make;
   decltype(DiagnoseStore)& diagnose;
-  decltype(DiagnoseEviction)& diagnose_eviction;
+  decltype(DiagnoseAtStart)& diagnose_at_start;
   decltype(FilesOfStore)& files;
 };
 
@@ -402,9 +405,9 @@ const StoreKind kStores[] = {
       {"rediss+sentinel", "rediss+sentinel://HOST:PORT,HOST:PORT/NAME/DB", IsServer},
       {"redis+cluster", "redis+cluster://HOST:PORT,HOST:PORT/", IsServer},
       {"rediss+cluster", "rediss+cluster://HOST:PORT,HOST:PORT/", IsServer}},
-     CheckWith<ParseRedis>, MakeRedis, DiagnoseRedis, DiagnoseRedisEviction, FilesOfRedis},
+     CheckWith<ParseRedis>, MakeRedis, DiagnoseRedis, DiagnoseRedisAtStart, FilesOfRedis},
     {{{"redlock", "redlock:redis://HOST,redis://HOST,redis://HOST", IsList}},
-     CheckWith<ParseRedlock>, MakeRedlock, DiagnoseRedis, DiagnoseRedisEviction, FilesOfRedis},
+     CheckWith<ParseRedlock>, MakeRedlock, DiagnoseRedis, DiagnoseRedisAtStart, FilesOfRedis},
     {{{"zookeeper", "zookeeper://HOST:PORT,HOST:PORT/PATH", IsServer}},
      CheckWith<ParseZooKeeper>, MakeZooKeeper, DiagnoseZooKeeper, NoFindings, FilesOfZooKeeper},
     {{{"etcd", "etcd://HOST:PORT,HOST:PORT/PREFIX", IsServer},
@@ -494,8 +497,8 @@ absl::StatusOr<std::string> SchemaOfStore(absl::string_view url) {
 
 std::vector<StoreFiles> FilesOfStore(absl::string_view url) { return FindStore(url)->files(url); }
 
-Findings DiagnoseEviction(const StoreOptions& options, const ProbeTimer& timer) {
-  return FindStore(options.url)->diagnose_eviction(options, timer);
+Findings DiagnoseAtStart(const StoreOptions& options, const ProbeTimer& timer) {
+  return FindStore(options.url)->diagnose_at_start(options, timer);
 }
 
 }  // namespace holdfast::server

@@ -30,6 +30,7 @@ struct StoreOptions {
   bool empty_state_grace = false;  // an embedded store without any state has lost it
   size_t acked_replicas = 0;       // that must have a grant before it counts
   std::string daemon_id;
+  absl::Duration session_lease = {};  // for the diagnosis
 };
 
 // What stores need besides; each outlives the store.
@@ -76,8 +77,8 @@ std::vector<StoreFiles> FilesOfStore(absl::string_view url);
 // Runs the store's read-only checks, and blocks until they are done. Any thread.
 Findings DiagnoseStore(const StoreOptions& options, const ProbeTimer& timer);
 
-// Of those checks only the one for a setting that makes the store drop held locks. It asks as
+// Of those checks only the ones for settings that cost holders their locks. It asks as
 // little as it can, and nothing of a store that has no such setting.
-Findings DiagnoseEviction(const StoreOptions& options, const ProbeTimer& timer);
+Findings DiagnoseAtStart(const StoreOptions& options, const ProbeTimer& timer);
 
 }  // namespace holdfast::server

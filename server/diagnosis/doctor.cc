@@ -56,12 +56,12 @@ void AddFindings(const Findings& findings, v1::DiagnoseResponse* response) {
   }
 }
 
-void LogEvictionPolicies(const Findings& findings) {
+void LogProblems(const Findings& findings) {
   for (const Finding& finding : findings) {
     if (finding.severity < Severity::kWarning) continue;
     const auto log = finding.severity == Severity::kError ? LogError : LogWarn;
     log(absl::StrCat(finding.message, ". ", finding.why, " ", finding.fix),
-        {{"server", finding.subject}});
+        {{"server", finding.subject.empty() ? "all" : finding.subject}});
   }
 }
 
@@ -117,7 +117,7 @@ void Doctor::Run() {
     const std::vector<Request> requests = std::exchange(waiting_, {});
     const bool logs_settings = std::exchange(settings_due_, false);
     lock.unlock();
-    if (logs_settings) LogEvictionPolicies(DiagnoseEviction(store_, NewTimer()));
+    if (logs_settings) LogProblems(DiagnoseAtStart(store_, NewTimer()));
     if (!requests.empty()) Serve(requests);
     lock.lock();
   }

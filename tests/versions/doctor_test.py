@@ -16,7 +16,7 @@ from framework.redis_cluster import RedisCluster
 def test_redis_cluster(server, folder, monkeypatch):
     servers.use(server, monkeypatch)
     with contextlib.closing(RedisCluster(folder, "--cluster-node-timeout", "30000")) as cluster:
-        with Daemon(cluster.url, "--no-grace", "--replication=acked:1") as daemon:
+        with Daemon(cluster.url, "--no-grace", "--replication=acked:1", "--max-lease=5m", "--session-lease=5m") as daemon:
             assert_quiet(daemon, "redis-eviction-policy", "redis-acl", "redis-split-brain", "cluster-slots")
             cluster.ask(cluster.primaries()[0], "ACL SETUSER default -zadd")
             assert_names(daemon, "error", "redis-acl", "ZADD")

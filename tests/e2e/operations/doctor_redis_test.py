@@ -18,6 +18,7 @@ from framework.unary_client import UnaryClient
 
 SERVER_CHECKS = ("redis-eviction-policy", "redis-persistence", "redis-memory", "redis-database", "redis-replication",
                  "redis-acl", "redis-clock", "daemon-settings")
+LONG_LEASES = ("--max-lease=5m", "--session-lease=5m")  # for servers that take long to fail over
 
 
 @pytest.fixture
@@ -114,16 +115,16 @@ def test_the_store_is_down(daemon, redis_server):
 
 def test_sentinel(folder):
     with contextlib.closing(SentinelGroup(folder, replicas=2, down_after_ms=60_000)) as group:
-        with Daemon(group.url, "--no-grace") as daemon:
+        with Daemon(group.url, "--no-grace", *LONG_LEASES) as daemon:
             assert_quiet(daemon, *SERVER_CHECKS, "sentinel", "sentinel-confirmation", "redis-split-brain")
         unconfirmed = group.url + "?confirm_primary=false"
-        with Daemon(unconfirmed, "--no-grace", "--replication=acked:2") as daemon:
+        with Daemon(unconfirmed, "--no-grace", *LONG_LEASES, "--replication=acked:2") as daemon:
             assert_names(daemon, "ok", "redis-split-brain", "every replica acknowledges")
-        with Daemon(unconfirmed, "--no-grace", "--replication=acked:1") as daemon:
+        with Daemon(unconfirmed, "--no-grace", *LONG_LEASES, "--replication=acked:1") as daemon:
             assert_names(daemon, "warning", "redis-split-brain", "only some of the 2 replicas")
-        with Daemon(group.url, "--no-grace", "--replication=acked:3", ready=False) as daemon:
+        with Daemon(group.url, "--no-grace", *LONG_LEASES, "--replication=acked:3", ready=False) as daemon:
             assert_names(daemon, "error", "redis-replication", "acked:3")
-        with Daemon(unconfirmed, "--no-grace") as daemon:
+        with Daemon(unconfirmed, "--no-grace", *LONG_LEASES) as daemon:
             assert_names(daemon, "warning", "redis-split-brain", "asynchronous")
             group.clients[group.primary()].config_set("min-replicas-to-write", 1)
             assert_names(daemon, "ok", "daemons", ": 1 running")  # the killed ones had other settings
@@ -147,9 +148,21 @@ def test_what_keeps_sentinels_from_confirming_the_primary(folder):
         assert_names(daemon, "warning", "sentinel-confirmation", f"down: 127.0.0.1:{group.servers[1]}")
 
 
+def test_a_sentinel_timer_that_outlasts_the_lease(folder):
+    with contextlib.closing(SentinelGroup(folder, sentinels=1, down_after_ms=30_000)) as group, Daemon(group.url, "--no-grace") as daemon:
+        assert "Set down-after-milliseconds to 5000" in daemon.log.wait_for("down-after-milliseconds is 30000")
+        assert_names(daemon, "warning", "redis-failover-time", "can take 33s")
+        group.clients[group.sentinels[0]].sentinel_set(NAME, "down-after-milliseconds", 5000)
+        assert_names(daemon, "ok", "redis-failover-time", "is 5000")
+
+
 def test_cluster(folder):
     with contextlib.closing(RedisCluster(folder, "--cluster-node-timeout", "30000")) as cluster:
-        with Daemon(cluster.url, "--no-grace", "--replication=acked:1") as daemon:
+        with Daemon(cluster.url, "--no-grace", "--replication=acked:1", "--max-lease=5m") as daemon:
+            assert "Set cluster-node-timeout to 5000" in daemon.log.wait_for("cluster-node-timeout is 30000")
+            assert_names(daemon, "warning", "redis-failover-time", "can take 48s")
+        with Daemon(cluster.url, "--no-grace", "--replication=acked:1", *LONG_LEASES) as daemon:
+            assert_names(daemon, "ok", "daemons", ": 1 running")
             assert_quiet(daemon, *SERVER_CHECKS, "cluster-slots", "cluster-full-coverage")
             port = cluster.primaries()[-1]
             cluster.clients[port].config_set("cluster-require-full-coverage", "yes")

@@ -41,7 +41,8 @@ void AddPairs(const ProbeReply& reply, Fields* fields) {
 
 absl::StatusOr<Fields> AskForConfig(ProbeConnection& connection) {
   Fields config;
-  for (const char* pattern : {"save", "min-replicas-*", "cluster-require-full-coverage"}) {
+  for (const char* pattern :
+       {"save", "min-replicas-*", "cluster-require-full-coverage", "cluster-node-timeout"}) {
     const auto reply = connection.Call({"CONFIG", "GET", pattern});
     if (!reply.ok()) return reply.status();
     AddPairs(*reply, &config);
@@ -202,7 +203,14 @@ ServerFacts CollectServer(const RedisUrl& server, int first_slot, const Diagnosi
   if (absl::IsFailedPrecondition(facts.info.status())) {
     facts.connection = absl::UnavailableError(WhyUnfit("INFO", facts.info.status().message()));
   }
-  if (!facts.connection.ok() || settings.info_only) return facts;
+  if (!facts.connection.ok()) return facts;
+  if (settings.info_only) {
+    if (settings.topology != Topology::kCluster) return facts;
+    const auto denied =
+        connection->Call({"EVAL", kDeniedCommandsScript, "0", "", "", "CONFIG GET x"});
+    if (denied.ok() && denied->elements.empty()) facts.config = AskForConfig(*connection);
+    return facts;
+  }
 
   const KeyLayout layout(settings.prefix, server.db, server.node);
   MeasureClock(*connection, timer, &facts);
@@ -249,6 +257,7 @@ SentinelFacts CollectSentinel(const RedisUrl& sentinel, const ProbeTimer& timer,
   Fields state;
   AddPairs(ask({"SENTINEL", "MASTER", name}), &state);
   if (!state.values.empty()) facts.sentinels = state.Number("num-other-sentinels") + 1;
+  facts.down_after = absl::Milliseconds(state.Number("down-after-milliseconds"));
   if (!sentinel.confirm_primary) return facts;
   ask({"SENTINEL", "MYID"});
   for (const char* list : {"SENTINELS", "REPLICAS"}) {

@@ -25,7 +25,8 @@ struct DiagnosisSettings {
   absl::Duration max_lease;
   size_t acked_replicas = 0;
   Topology topology = Topology::kSingle;
-  bool info_only = false;         // send servers only INFO, so that a strict ACL logs no denial
+  absl::Duration session_lease = {};
+  bool info_only = false;  // ask servers little, and nothing that a strict ACL would log as denied
   bool confirms_primary = false;  // sentinel/confirmation.h
 };
 
@@ -68,11 +69,12 @@ struct ServerFacts {
 
 struct SentinelFacts {
   std::string address;
-  absl::Status connection;  // also fails if it does not know the primary's name
-  std::string primary;      // "host:port"
-  absl::Status quorum;      // SENTINEL CKQUORUM; PERMISSION_DENIED if that is not allowed
-  int64_t sentinels = 0;    // how many it knows, itself included; 0: unknown
-  std::string denial = {};  // of a command that confirms the primary
+  absl::Status connection;         // also fails if it does not know the primary's name
+  std::string primary;             // "host:port"
+  absl::Status quorum;             // SENTINEL CKQUORUM; PERMISSION_DENIED if that is not allowed
+  int64_t sentinels = 0;           // how many it knows, itself included; 0: unknown
+  absl::Duration down_after = {};  // 0: unknown
+  std::string denial = {};         // of a command that confirms the primary
   std::vector<std::string> down = {};  // the sentinels and replicas that it lists and cannot reach
 };
 

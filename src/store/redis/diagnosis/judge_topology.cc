@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "src/base/durations.h"
 
 namespace holdfast::redis {
 namespace {
@@ -17,6 +18,7 @@ using absl::StrCat;
 
 constexpr int64_t kLaggingSeconds = 5;
 constexpr int64_t kFewestSentinels = 3;
+constexpr absl::Duration kElectionTime = absl::Seconds(3);
 constexpr char kConfigAdvice[] = "Allow +config|get, or check the setting yourself.";
 
 // From lines such as "slave0:ip=10.0.0.2,port=6379,state=online,offset=42,lag=0".
@@ -101,7 +103,49 @@ void JudgeHiddenFailover(const ServerFacts& server, const Check& check) {
       "Use a plan that has WAIT, or another store.");
 }
 
+// A failover takes up to `failover` if `setting` has this `value`.
+void JudgeTimer(absl::string_view setting, absl::Duration value, absl::Duration failover,
+                absl::Duration lease, const Check& check) {
+  // `holdfast run` survives the shortest outage (docs/failures.md).
+  const absl::Duration survived = lease * 11 / 30;
+  const std::string message = StrCat(setting, " is ", absl::ToInt64Milliseconds(value));
+  if (failover <= survived) return check.Ok(message);
+  check.Warn(StrCat(message, ", so a failover can take ", DurationText(failover)),
+             StrCat("A lock with a lease of ", DurationText(lease), " is sure to survive only ",
+                    DurationText(survived), ". A crash of the primary then stops running jobs."),
+             StrCat("Set ", setting, " to 5000 everywhere",
+                    lease < absl::Seconds(30) ? ", and use a lease of 30s." : "."));
+}
+
 }  // namespace
+
+void JudgeFailoverTime(absl::Span<const SentinelFacts> sentinels, absl::Duration lease,
+                       Findings* findings) {
+  absl::Duration longest;
+  for (const SentinelFacts& sentinel : sentinels) longest = std::max(longest, sentinel.down_after);
+  if (longest == absl::ZeroDuration()) return;
+  JudgeTimer("down-after-milliseconds", longest, longest + kElectionTime, lease,
+             Check(findings, "redis-failover-time"));
+}
+
+void JudgeFailoverTime(absl::Span<const ServerFacts> primaries, absl::Duration lease,
+                       Findings* findings) {
+  absl::Duration longest;
+  bool has_replica = false;
+  for (const ServerFacts& primary : primaries) {
+    has_replica =
+        has_replica || (primary.info.ok() && primary.info->Number("connected_slaves") > 0);
+    if (!primary.config.ok()) continue;
+    longest = std::max(longest, absl::Milliseconds(primary.config->Number("cluster-node-timeout")));
+  }
+  if (!has_replica) return;
+  const Check check(findings, "redis-failover-time");
+  if (longest == absl::ZeroDuration()) {
+    return check.Skip("cluster-node-timeout cannot be read; it should be 5000", kConfigAdvice);
+  }
+  // The timeout begins with the next ping, up to half of it later.
+  JudgeTimer("cluster-node-timeout", longest, longest * 3 / 2 + kElectionTime, lease, check);
+}
 
 void JudgeReplication(const ServerFacts& server, const DiagnosisSettings& settings,
                       Findings* findings) {

@@ -27,4 +27,10 @@ void JudgeCluster(const absl::StatusOr<Fields>& state, absl::Span<const ServerFa
 // twice.
 void JudgeRedlock(absl::Span<const ServerFacts> servers, Findings* findings);
 
+// Whether a lock with this lease survives the time that Sentinel or a cluster needs to fail over.
+void JudgeFailoverTime(absl::Span<const SentinelFacts> sentinels, absl::Duration lease,
+                       Findings* findings);
+void JudgeFailoverTime(absl::Span<const ServerFacts> primaries, absl::Duration lease,
+                       Findings* findings);
+
 }  // namespace holdfast::redis

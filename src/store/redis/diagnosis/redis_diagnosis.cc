@@ -38,6 +38,7 @@ std::vector<Primary> AskSentinels(const RedisUrl& url, const ProbeTimer& timer,
     if (sentinels.back().connection.ok()) named.push_back(primary);
   }
   JudgeSentinels(sentinels, findings);
+  JudgeFailoverTime(sentinels, settings->session_lease, findings);
   if (named.empty()) return {};
   settings->confirms_primary = url.confirm_primary && JudgeConfirmation(sentinels, findings);
   const auto most = std::max_element(named.begin(), named.end(), [&](const auto& a, const auto& b) {
@@ -124,7 +125,10 @@ Findings DiagnoseRedis(absl::Span<const RedisUrl> urls, DiagnosisSettings settin
       ReportUnusable(&findings, server.address, server.connection);
     }
   }
-  if (settings.topology == Topology::kCluster) JudgeCluster(cluster_state, servers, &findings);
+  if (settings.topology == Topology::kCluster) {
+    JudgeCluster(cluster_state, servers, &findings);
+    JudgeFailoverTime(servers, settings.session_lease, &findings);
+  }
   if (settings.topology == Topology::kRedlock) JudgeRedlock(servers, &findings);
   return findings;
 }
