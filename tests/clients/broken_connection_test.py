@@ -102,9 +102,6 @@ def test_a_cancelled_grant_of_a_killed_daemon_is_undone(connect, stack, folder, 
     until(lambda: not any(state(daemon, key).free for key in "kab"), TIMEOUT, "the keys are granted")
     daemon.restart()
     assert [call.result(TIMEOUT).get("error") for call in calls] == ["cancelled"] * 2
-    # An attempt that began before the cancellation would repeat the waits, and then cancel them.
-    failed = proxy.failed_dials
-    until(lambda: proxy.failed_dials >= failed + 2, TIMEOUT, "a later attempt to resume has failed")
     last = client.start("close") if then == "closes" else client.start("acquire", "resumed")
     proxy.lead_to(daemon.address.removeprefix("unix://"))
     assert "error" not in last.result(TIMEOUT)

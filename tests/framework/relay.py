@@ -43,7 +43,6 @@ class Relay:
         self.silent = False  # nothing passes, not even a close; it all arrives afterwards
         self.refusing = False  # new connections are closed at once
         self.round_trips = 0
-        self.failed_dials = 0  # clients that found the server unreachable
         self._target, self._requests, self._answers = target, requests, answers
         self._lock = threading.Lock()
         self._connections: set[_Connection] = set()
@@ -102,7 +101,6 @@ class Relay:
             server.connect(target)
         except OSError:
             server.close()
-            self.failed_dials += 1
             raise
         return server
 

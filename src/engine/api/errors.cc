@@ -74,6 +74,10 @@ absl::Status StatusOf(const StoreFailure& failure, absl::string_view outcome) {
               absl::StrCat("the store returned an error: ", failure.message));
 }
 
+absl::Status Cancelled() {
+  return Fail(Reason::kCancelled, "", "the caller cancelled the command");
+}
+
 absl::Status NotOwner() {
   return Fail(Reason::kNotOwner, "owner", "the key is not held by this owner under this hold_id");
 }

@@ -40,6 +40,8 @@ struct AcquireSet {
   SharedText log_key;
   LocalId session = 0;
   bool owner_is_new = false;
+  bool may_be_granted = false;
+  bool cancelled = false;
   bool replay_only = false;
   std::vector<SharedText> replayed_holds;  // in the order of the request's keys
   bool known_forgotten = false;

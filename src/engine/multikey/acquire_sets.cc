@@ -7,6 +7,7 @@
 #include "src/base/check.h"
 #include "src/base/limits.h"
 #include "src/base/status.h"
+#include "src/engine/api/errors.h"
 #include "src/engine/api/stored_note.h"
 #include "src/engine/api/validate.h"
 #include "src/engine/records/hold_telemetry.h"
@@ -35,6 +36,8 @@ std::unique_ptr<Waiter> WaiterFor(const AcquireSet& set, size_t member, BootTime
   waiter->of_set = true;
   waiter->set_holds_some = some;
   waiter->owner_is_new = waiter->holds_nothing = set.owner_is_new;
+  waiter->may_be_granted = set.may_be_granted;
+  waiter->cancelled = set.cancelled;
   waiter->replay_only = set.replay_only;
   waiter->known_forgotten = set.known_forgotten;
   if (!set.replayed_holds.empty()) waiter->replayed_hold = set.replayed_holds[asked];
@@ -102,6 +105,8 @@ void AcquireSets::Handle(AcquireAll command) {
   set.session = session == nullptr ? 0 : session->id;
   if (session != nullptr) session->sets.Append(set.id);
   set.owner_is_new = command.owner.empty();
+  set.may_be_granted =
+      on_stream && !session->confirmed() && !command.command_id.empty() && !set.owner_is_new;
   if (set.owner_is_new) command.owner = ctx_.ids->NewId();
   const HoldTimes times = TimesOf(command.lease, command.max_hold, session, ctx_.options);
   set.lease = times.lease;
@@ -177,10 +182,15 @@ void AcquireSets::OnTimer(LocalId id) {
 void AcquireSets::Cancel(ReplyTo caller) {
   const auto found = sets_.find(callers_.Find(caller));
   if (found == sets_.end()) return;
-  const absl::Status cancelled = Fail(Reason::kCancelled, "", "the caller cancelled the command");
-  ctx_.outbox.Reply(caller, cancelled);
-  callers_.Forget(&found->second->callers, caller, found->first);
-  if (found->second->callers.empty()) End(found->first, cancelled);
+  AcquireSet& set = *found->second;
+  if (set.may_be_granted && set.callers.size() == 1) {
+    set.cancelled = true;
+    for (const SetMember& member : set.members) queue_.Cancel({kSetChannel, member.request});
+    return;
+  }
+  ctx_.outbox.Reply(caller, Cancelled());
+  callers_.Forget(&set.callers, caller, set.id);
+  if (set.callers.empty()) End(set.id, Cancelled());
 }
 
 void AcquireSets::OnChannelClosed(uint64_t channel) {
@@ -233,6 +243,7 @@ void AcquireSets::TryNextMember(AcquireSet& set) {
 }
 
 void AcquireSets::StartOver(AcquireSet& set, size_t first) {
+  if (set.cancelled) return End(set.id, Cancelled());
   UndoMembers(set);
   set.at_once = false;
   set.first = first;
@@ -269,6 +280,7 @@ void AcquireSets::OnReply(Reply reply) {
 }
 
 void AcquireSets::OnMemberRefused(AcquireSet& set, size_t member, const Response& response) {
+  if (set.cancelled) return End(set.id, Cancelled());
   // A member that was tried while nothing was held has already waited until the deadline.
   const bool again = set.waits() && ctx_.now < set.deadline && !set.replay_only &&
                      (set.holds_some() || set.at_once);

@@ -39,6 +39,10 @@ struct Waiter {
   bool of_set = false;          // it is one key of an AcquireAll
   bool set_holds_some = false;  // that AcquireAll holds other keys meanwhile
   bool of_resumed_session = false;  // the store may know the owner's hold under an earlier epoch
+  // A resume may have repeated it, and only the store knows whether it was granted before. So a
+  // cancellation takes effect with the store's first refusal. A grant is left to the client's undo.
+  bool may_be_granted = false;
+  bool cancelled = false;
   // A retry of a sessionless command that has run before, so it only reads the grant again.
   bool replay_only = false;
   bool known_forgotten = false;  // the command log has dropped the response

@@ -85,6 +85,8 @@ void Acquires::Handle(Acquire&& asked) {
   waiter->holds_nothing =
       waiter->owner_is_new ||
       (on_stream && (command.new_owner || (command.owner_is_derived && !session->resumed())));
+  waiter->may_be_granted =
+      on_stream && !session->confirmed() && !command.command_id.empty() && !waiter->holds_nothing;
   const HoldTimes times = TimesOf(command.lease, command.max_hold, session, ctx_.options);
   waiter->lease = times.lease;
   waiter->max_hold = times.max_hold;

@@ -306,13 +306,9 @@ void Grants::OnBusy(Key& key, const KeyRequest& request, Busy busy) {
   }
   shared_queue_.NoteEntered(key, attempt);
   if (attempt.waiter != nullptr) {
-    WaitQueue::NoteGrace(*attempt.waiter, false);
-    shared_queue_.NoteRefused(*attempt.waiter, attempt);
-    if (attempt.waiter->waits() && attempt.waiter->queued) {
-      if (queue_.BeginWait(*attempt.waiter)) ctx_.publisher.PublishWaiting(*attempt.waiter);
-    } else {
-      queue_.Respond(*attempt.waiter, queue_.Refusal(*attempt.waiter, NotAcquiredReason::kBusy));
-    }
+    Waiter& waiter = *attempt.waiter;
+    shared_queue_.NoteRefused(waiter, attempt);
+    if (queue_.OnRefused(waiter, /*in_grace=*/false)) ctx_.publisher.PublishWaiting(waiter);
   }
   if (key.waiters().empty()) return;
   holds_.NotifyContended(key);
@@ -337,13 +333,8 @@ void Grants::OnGrace(Key& key, const KeyRequest& request, absl::Duration remaini
   Scheduler::NoteRefused(key, request, /*is_busy=*/false);
   const AcquireAttempt& attempt = *request.attempt();
   shared_queue_.NoteEntered(key, attempt);
-  if (attempt.waiter != nullptr) {
-    WaitQueue::NoteGrace(*attempt.waiter, true);
-    if (attempt.waiter->waits() && attempt.waiter->queued) {
-      if (queue_.BeginWait(*attempt.waiter)) ctx_.publisher.PublishWaiting(*attempt.waiter);
-    } else {
-      queue_.Respond(*attempt.waiter, ctx_.InGrace());
-    }
+  if (attempt.waiter != nullptr && queue_.OnRefused(*attempt.waiter, /*in_grace=*/true)) {
+    ctx_.publisher.PublishWaiting(*attempt.waiter);
   }
   if (!key.waiters().empty()) {
     scheduler_.RetryAt(key, ctx_.now + remaining + kAfterExpiry);

@@ -134,7 +134,20 @@ bool WaitQueue::BeginWait(Waiter& waiter) {
   return room.ok();
 }
 
-void WaitQueue::NoteGrace(Waiter& waiter, bool in_grace) { waiter.saw_grace = in_grace; }
+bool WaitQueue::OnRefused(Waiter& waiter, bool in_grace) {
+  waiter.saw_grace = in_grace;
+  waiter.may_be_granted = false;
+  if (waiter.cancelled) {
+    Respond(waiter, Cancelled());
+  } else if (waiter.waits() && waiter.queued) {
+    return BeginWait(waiter);
+  } else if (in_grace) {
+    Respond(waiter, ctx_.InGrace());
+  } else {
+    Respond(waiter, Refusal(waiter, NotAcquiredReason::kBusy));
+  }
+  return false;
+}
 
 void WaitQueue::RegisterCaller(const Waiter& waiter, ReplyTo caller) {
   const Session* session = ctx_.sessions.Find(waiter.session);
@@ -183,13 +196,13 @@ void WaitQueue::Remove(Waiter& waiter) {
 bool WaitQueue::Cancel(ReplyTo caller) {
   Waiter* const waiter = Find(caller);
   if (waiter == nullptr) return false;
-  const absl::Status cancelled = Fail(Reason::kCancelled, "", "the caller cancelled the command");
   if (waiter->callers.size() == 1) {
-    Respond(*waiter, cancelled);
+    waiter->cancelled = true;
+    if (!waiter->may_be_granted || waiter->requests.empty()) Respond(*waiter, Cancelled());
     return true;
   }
   // A retry of the same command still waits for it.
-  ctx_.outbox.Reply(caller, cancelled);
+  ctx_.outbox.Reply(caller, Cancelled());
   callers_.Forget(&waiter->callers, caller, waiter->id);
   return true;
 }

@@ -54,8 +54,9 @@ class WaitQueue {
   bool PutEarliestFirst(Key& key);
   // The waiter has to wait. False: its tenant has too many waiters, so it was refused and deleted.
   bool BeginWait(Waiter& waiter);
-  // Records whether its last attempt met a grace period.
-  static void NoteGrace(Waiter& waiter, bool in_grace);
+  // The store has refused an attempt. A waiter that may not go on waiting gets its response.
+  // Returns whether it still waits.
+  bool OnRefused(Waiter& waiter, bool in_grace);
 
   // ---- The end of a wait
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Multi-key acquires that fail after their session has moved from another daemon.
+// Acquires that fail or are cancelled after their session has moved from another daemon.
 #include "tests/unit/engine/resume_rig.h"
 
 namespace holdfast::engine {
@@ -56,6 +56,44 @@ TEST_F(ResumeElsewhere, ASetThatFailsBeforeTheConfirmationLeavesAHoldThatItReent
   rig_.Do(ConfirmResume{1});
   EXPECT_EQ(rig_.OwnerOf("a"), kAlice);
   rig_.GiveUp(1, opened.kept[0]);
+  EXPECT_EQ(rig_.OwnerOf("a"), "");
+}
+
+TEST_F(ResumeElsewhere, ACancellationLeavesNoEarlierGrantThatTheClientCannotUndo) {
+  TakeUp(1, 6, {});
+  rig_.HoldUp();
+  Acquire one = rig_.MakeAcquire("k", kAlice);
+  one.wait = absl::Minutes(1);
+  one.command_id = "c1";
+  AcquireAll set = MakeSet({"a", "b"}, absl::Minutes(1), kAlice);
+  set.command_id = "c2";
+  const uint64_t requests[] = {rig_.Tell(1, one), rig_.Tell(1, set)};
+  for (const auto& request : rig_.held_up()) {
+    const AcquireOp& attempt = std::get<AcquireOp>(request.op);
+    TakeElsewhere(std::string(attempt.hold.name.key), 6, std::string(attempt.op_id));
+  }
+  for (const uint64_t request : requests) rig_.Do(Cancel{{1, request}});
+  rig_.LetGo();
+  EXPECT_TRUE(rig_.Answer<Grant>(1, requests[0]));
+  EXPECT_TRUE(rig_.Answer<AllGranted>(1, requests[1]));
+}
+
+TEST_F(ResumeElsewhere, ACancellationOfARepeatedWaitTakesEffectWhenTheStoreRefusesIt) {
+  rig_.Take(9, rig_.MakeAcquire("b", kBob));
+  TakeUp(1, 6, {});
+  rig_.HoldUp();
+  Acquire one = rig_.MakeAcquire("b", kAlice);
+  one.wait = absl::Minutes(1);
+  one.command_id = "c1";
+  AcquireAll set = MakeSet({"a", "b"}, absl::Minutes(1), kAlice);
+  set.command_id = "c2";
+  const uint64_t requests[] = {rig_.Tell(1, one), rig_.Tell(1, set)};
+  for (const uint64_t request : requests) rig_.Do(Cancel{{1, request}});
+  rig_.LetGo();
+  for (const uint64_t request : requests) {
+    EXPECT_TRUE(
+        absl::IsCancelled(rig_.Answer<absl::Status>(1, request).value_or(absl::OkStatus())));
+  }
   EXPECT_EQ(rig_.OwnerOf("a"), "");
 }
 
