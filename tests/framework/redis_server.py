@@ -90,6 +90,18 @@ class RedisNode(_Redis):
                          redis.Redis("127.0.0.1", self.port, socket_timeout=10, **client_options), config)
 
 
+def evict_volatile_keys(client):
+    """Memory is full for a moment, under a policy that evicts every key with an expiry."""
+    client.config_set("maxmemory-policy", "volatile-lru")
+    client.config_set("maxmemory", 1)
+
+    def has_none():
+        return not any(database["expires"] for database in client.info("keyspace").values())
+
+    until(has_none, TIMEOUT, "the keys are evicted")
+    client.config_set("maxmemory", 0)
+
+
 def redis_servers(stack, folder, count):
     """Independent servers, which `stack` closes."""
     return [stack.enter_context(RedisServer(f"{folder}/{number}")) for number in range(count)]

@@ -8,6 +8,7 @@ from holdfast.v1 import types_pb2
 from framework.daemon import Daemon
 from framework.raw_session import RawSession
 from framework.redis_cluster import SLOTS, RedisCluster
+from framework.redis_server import evict_volatile_keys
 from framework.requests import Refused, outcome
 from framework.unary_client import UnaryClient
 from framework.waiting import TIMEOUT, stays, until
@@ -51,7 +52,7 @@ def first_decision(client, key):
     return until(decision, 20, "the slot is served")
 
 
-@pytest.mark.parametrize("rival_starts", ["before", "after the holder's daemon died"])
+@pytest.mark.parametrize("rival_starts", ["before", "after the holder's daemon died, and an eviction"])
 def test_a_dead_shards_slots_have_a_grace_period_at_their_new_node(cluster, start, rival_starts):
     dead, heir = cluster.servers[:2]
     key = cluster.key_at(dead)
@@ -59,6 +60,9 @@ def test_a_dead_shards_slots_have_a_grace_period_at_their_new_node(cluster, star
     rival = start()[1] if rival_starts == "before" else None
     holder.acquire(key, lease=MAX_LEASE)
     first.kill()
+    for port in [] if rival else cluster.primaries():
+        evict_volatile_keys(cluster.clients[port])
+        assert cluster.clients[port].keys("holdfast:#layout*")
     cluster.remove([cluster.replica_of(dead), dead])
     cluster.ask(heir, "CLUSTER ADDSLOTSRANGE", 0, SLOTS // 3 - 1)
     assert first_decision(rival or start(ready=False)[1], key) == "GRACE_PERIOD"

@@ -10,7 +10,7 @@ import pytest
 from framework.daemon import Daemon
 from framework.doctor import assert_names
 from framework.raw_session import RawSession
-from framework.redis_server import RedisServer
+from framework.redis_server import RedisServer, evict_volatile_keys
 from framework.relay import Relay
 from framework.requests import Refused, outcome
 from framework.unary_client import UnaryClient
@@ -50,6 +50,14 @@ def test_a_daemon_whose_quorum_can_be_disjoint_grants_nothing(site: Site, names:
         client.try_acquire("k")
     with UnaryClient(first.address) as client:
         client.acquire("k")
+
+
+def test_a_list_is_not_evicted(site: Site) -> None:
+    first = site.daemon("abc")
+    until(lambda: site.servers["c"].client.exists("holdfast:#fleet:server-lists"), 15, "the shared server has the list")
+    first.kill()
+    evict_volatile_keys(site.servers["c"].client)
+    assert_names(site.daemon("cde", ready=False), "error", "store", "another daemon uses the server list")
 
 
 def test_the_list_of_a_dead_daemon_outlasts_its_locks(site: Site) -> None:

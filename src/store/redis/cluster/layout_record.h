@@ -2,8 +2,8 @@
 //
 // Stores the cluster's Layout (layout.h) in Redis, so that a daemon that starts later learns of
 // earlier slot moves and data losses. Copies are kept in a few fixed slots, so that one survives
-// the loss of a shard. They expire after the longest lease plus 20 s, and so outlast every lease
-// that their writer can have granted.
+// the loss of a shard. They count for the longest lease plus 20 s, and so outlast every lease
+// that their writer can have granted. They have no expiry, so no volatile policy evicts them.
 //
 // Everything happens on the loop's thread.
 #pragma once

@@ -40,8 +40,8 @@
 // (node_field), in the first slot that it has. #forced@<node> and #watch@<node> are channels of one
 // node, whose scripts publish there; cluster/ has more. #shard{abc} (state_field and shard_field),
 // #daemons{abc} and #replicas{abc} are the failover registry of a shard, in its anchor slot
-// (cluster/topology.h); all three expire. #layout{abc}, in a few fixed slots, is a string that
-// expires too (cluster/layout_record.h).
+// (cluster/topology.h); all three expire. #layout{abc}, in a few fixed slots, is a string
+// (cluster/layout_record.h).
 //
 // Times are ms since 1970 by the server's clock. A hash without #h, whose one field does not begin
 // with '#' and has an integer, is the lock of another program that uses this layout. Anything else

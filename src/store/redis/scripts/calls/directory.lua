@@ -2,7 +2,8 @@
 -- One request to a table of the directory (src/store/directory.h). A field's value is "WRITTEN EXPIRES VALUE", with times in ms.
 -- KEYS: the table, a hash; its names by when they may be removed, a sorted set
 -- ARGV: 'get', names... | 'scan', cursor | 'put' or 'append', name, value, ms to keep it, essential | 'remove', name, value
--- `essential` is '1' if locks depend on the entry. A full Redis then accepts it even if it is new.
+-- `essential` is '1' if locks depend on the entry. A full Redis then accepts it even if it is new, and the table gets no expiry,
+-- so that no volatile policy evicts it.
 -- Reads answer the time, the next cursor, and names and fields by turns.
 local entries, expiries, request = KEYS[1], KEYS[2], ARGV[1]
 local time = redis.call('TIME')
@@ -41,7 +42,10 @@ local function put(name, value, keep)
   if removed_at or ARGV[5] == '1' then redis.call('ZREM', expiries, name) end
   redis.call('HSET', entries, name, field)
   redis.call('ZADD', expiries, string.format('%.0f', now + keep), name)
-  if redis.call('PTTL', entries) < keep or redis.call('PTTL', expiries) < 0 then
+  if ARGV[5] == '1' then
+    redis.call('PERSIST', entries)
+    redis.call('PERSIST', expiries)
+  elseif redis.call('PTTL', entries) < keep or redis.call('PTTL', expiries) < 0 then
     redis.call('PEXPIRE', entries, string.format('%.0f', keep))
     redis.call('PEXPIRE', expiries, string.format('%.0f', keep))
   end

@@ -43,7 +43,7 @@ end
 -- The same for a heartbeat, so that an idle store shrinks too. `reaped` is STATE_REAPED. Of many daemons, only a few do it.
 local function reap_if_due(cautious, reaped)
   local cursor, reaped_at = string.match(reaped or '', '^(%d+) (%d+)$')
-  if math.abs(cautious - (reaped_at or 0)) >= (cursor == '0' and 8000 or 100) then reap(cautious, '200') end
+  if math.abs(cautious - (reaped_at or 0)) >= (cursor == '0' and 8000 or 100) then reap(cautious, '64') end
 end
 
 return {taken_until = taken_until, write = write, reap = reap, reap_if_due = reap_if_due}
