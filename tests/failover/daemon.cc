@@ -142,7 +142,7 @@ void Daemon::Serve() {
       hold.lock->valid_until = now;
       Submit(ReleaseOp{acquire.hold, ReleaseKind::kOne, id + "r"});
     } else if (must_reclaim || now >= hold.renew_at) {
-      Submit(RenewOp{acquire.hold, acquire.lease, acquire.mode});
+      Submit(RenewOp{acquire.hold, acquire.lease, acquire.mode, std::nullopt, hold.note});
     } else {
       continue;
     }
@@ -179,7 +179,7 @@ void Daemon::OnStoreReply(StoreReply reply) {
     const auto lock = std::make_shared<Lock>(Lock{*acquire, granted->token, now, valid_until});
     checker_.OnGranted(lock, sent);
     const absl::Duration use = world_.Millis(0, world_.Chance(70) ? 1000 : 10'000);
-    holds_[id] = {lock, sent + acquire->lease / 3, now + use, losses_, losses_};
+    holds_[id] = {lock, sent + acquire->lease / 3, now + use, losses_, losses_, granted->note};
     return;
   }
   const auto it = holds_.find(id);
@@ -189,9 +189,11 @@ void Daemon::OnStoreReply(StoreReply reply) {
   if (const auto* renewed = std::get_if<Renewed>(&reply.result)) {
     hold.lock->valid_until =
         std::max(hold.lock->valid_until, sent + renewed->lease_remaining - kValidityMargin);
+    hold.note = renewed->note;
     hold.renew_at = sent + hold.lock->acquire.lease / 3;
     if (hold.restored == losses) hold.losses = losses;
   } else if (granted != nullptr) {
+    hold.note = granted->note;
     hold.restored = losses;
     if (sent + granted->lease_remaining >= hold.lock->valid_until) hold.losses = losses;
     world_.Count("reclaim");

@@ -72,7 +72,8 @@ class Daemon final : private StoreListener {
     // After that many kForgot the store had it for as long as its holder relies on it.
     uint64_t losses = 0;
     uint64_t restored = 0;  // the same, but maybe with a shorter lease
-    bool busy = false;      // a request is in flight
+    RenewalNote note = {};
+    bool busy = false;  // a request is in flight
   };
   struct Pending {
     StoreRequest request;

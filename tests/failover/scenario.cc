@@ -12,7 +12,6 @@
 namespace holdfast::failover {
 namespace {
 
-constexpr absl::Duration kMaxLease = absl::Seconds(6);
 // A cluster's grace periods end early only if its slots have been stable for this long.
 constexpr absl::Duration kClusterSettling = absl::Seconds(19);
 
@@ -51,10 +50,12 @@ class Scenario {
   void Failover();
   void Failback();
   void CutZone();
+  void CutOffNewDaemon();
   void Restart();
   void RestartBetweenJobs();
   void Flush();
   void Evict();
+  void DeleteRegistry();
   void StepClock();
   void Stall();
   void LagReplica();
@@ -75,6 +76,9 @@ class Scenario {
   const bool in_cluster_;
   const bool has_sentinels_;
   const size_t replicas_;
+  // Only a long lease is renewed on the fast path.
+  const absl::Duration max_lease_ =
+      absl::Seconds(!in_cluster_ && !has_sentinels_ && world_.Chance(20) ? 10 : 6);
   Servers servers_;
   Checker checker_;
   const size_t acked_replicas_ = replicas_ > 0 && world_.Chance(10) ? 1 : 0;
@@ -100,7 +104,7 @@ void Scenario::Run() {
     InjectFault();
     world_.Run(world_.Millis(0, world_.Chance(50) ? 500 : 5000));
   }
-  world_.Run(kMaxLease);
+  world_.Run(max_lease_);
   Heal();
   // Otherwise a store that grants nothing would pass.
   const BootTime healed = world_.Now();
@@ -117,10 +121,12 @@ void Scenario::InjectFault() {
       {"failover", 5, &Scenario::Failover},
       {"failback", 6, &Scenario::Failback},
       {"cut zone", has_sentinels_ ? 16U : 0U, &Scenario::CutZone},
+      {"cut zone with a new daemon", has_sentinels_ ? 6U : 0U, &Scenario::CutOffNewDaemon},
       {"restart", 3, &Scenario::Restart},
       {"restart between jobs", 40 * (1 - replicated), &Scenario::RestartBetweenJobs},
       {"flush", 1, &Scenario::Flush},
       {"eviction", 6, &Scenario::Evict},
+      {"deleted registry", 5 * replicated, &Scenario::DeleteRegistry},
       {"stall", 2, &Scenario::Stall},
       {"lag", 5 * replicated, &Scenario::LagReplica},
       {"replica restart", 2 * replicated, &Scenario::RestartReplica},
@@ -236,12 +242,6 @@ void Scenario::Failback() {
 void Scenario::CutZone() {
   Server& successor = *world_.Pick(servers_.OthersOf(0));
   if (!successor.linked || successor.follows != &servers_.PrimaryOf(0)) return;
-  // The successor does not know this daemon, which starts while the primary is still confirmed.
-  if (world_.Chance(30)) {
-    servers_.Lag(successor, kMaxLease);
-    StartDaemon();
-    world_.Run(world_.Millis(0, 5000));
-  }
   servers_.Cut(successor);
   world_.Run(world_.Millis(0, world_.Chance(70) ? 300 : 4000));
   servers_.Promote(successor);
@@ -250,6 +250,27 @@ void Scenario::CutZone() {
     if (world_.Chance(25)) world_.Chance(50) ? StartDaemon() : StopDaemon();
     if (world_.Chance(25)) world_.Chance(50) ? PauseDaemon() : BreakConnections();
   }
+  servers_.Join();
+}
+
+// It starts while the primary is still confirmed. Neither the successor nor another daemon learns
+// of it.
+void Scenario::CutOffNewDaemon() {
+  Server& successor = *world_.Pick(servers_.OthersOf(0));
+  if (!successor.linked || successor.follows != &servers_.PrimaryOf(0)) return;
+  const absl::Duration alone = world_.Millis(3000, 5000);
+  servers_.Lag(successor, max_lease_);
+  for (const auto& daemon : daemons_) {
+    if (daemon->running()) daemon->process().BreakConnections(alone);
+  }
+  StartDaemon();
+  world_.Run(alone);
+  servers_.Cut(successor);
+  for (const auto& daemon : daemons_) {
+    servers_.PutInZone(daemon->process().name(), /*of_successor=*/daemon != daemons_.back());
+  }
+  servers_.Promote(successor);
+  world_.Run(max_lease_);
   servers_.Join();
 }
 
@@ -280,6 +301,25 @@ void Scenario::Evict() {
   if (world_.Chance(40)) Crash();
 }
 
+// The replicas get the others' new entries, but not that of a daemon that dies with the primary.
+void Scenario::DeleteRegistry() {
+  const size_t shard = AnyShard();
+  Server& primary = servers_.PrimaryOf(shard);
+  Daemon& daemon = AnyDaemon();
+  const absl::Duration late = world_.Millis(500, 1200);
+  daemon.process().DelayCommands(late);
+  primary.data.RemoveIf(
+      [](const std::string& key, bool) { return key.starts_with("holdfast:#daemons"); });
+  servers_.OnWrite(primary);
+  world_.Run(late - absl::Milliseconds(10));
+  LagAll(shard, absl::Seconds(1));
+  world_.Run(world_.Millis(100, 900));
+  daemon.Exit(/*cleanly=*/false);
+  servers_.Kill(primary);
+  PromoteAny(shard);
+  RestartLater(primary);
+}
+
 // Only daemons that have seen the clock before can allow for a step. So the scenario's other faults
 // come after the longest lease, except a failover outside a cluster.
 void Scenario::StepClock() {
@@ -291,7 +331,7 @@ void Scenario::StepClock() {
   world_.Note("* the clock steps by ", absl::FormatDuration(step));
   world_.StepWallClock(step);
   if (!in_cluster_ && world_.Chance(40)) Crash();
-  world_.Run(kMaxLease);
+  world_.Run(max_lease_);
 }
 
 void Scenario::Stall() {
@@ -399,7 +439,7 @@ void Scenario::StartDaemon() {
   daemons_.push_back(
       std::make_unique<Daemon>(&world_, &servers_, &checker_,
                                Daemon::Options{.name = absl::StrCat("d", daemons_.size() + 1),
-                                               .max_lease = kMaxLease,
+                                               .max_lease = max_lease_,
                                                .acked_replicas = acked_replicas_,
                                                .acquire_interval_ms = seldom ? 3000U : 200U,
                                                .sessionless_percent = sessionless_percent_,

@@ -85,6 +85,9 @@ class Servers {
   // With Sentinel: puts the primary and this replica in two zones, until Join(). Every other
   // server, sentinel and daemon is in either, and some daemons reach both.
   void Cut(const Server& successor);
+  void PutInZone(const std::string& daemon, bool of_successor) {
+    zones_[daemon] = of_successor ? kNew : kOld;
+  }
   void Join();
   void Lag(Server& replica, absl::Duration span);
   // The primary loses about half of the keys that have an expiry, except in the `spared` slots.

@@ -81,6 +81,7 @@ void Moves::SetUp() {
     workload.usual_mode = world_.OneOf<Mode>(
         {Mode::kExclusive, Mode::kShared, is_redlock ? Mode::kShared : Mode::kPermit});
   }
+  if (cuts_zone_) workload.keys = 1;
   s_.checker.set_strict(!is_chaos_);
   engine::EngineOptions& options = s_.options.engine;
   options.max_lease = options.default_lease = workload.leases.back();
@@ -111,7 +112,7 @@ void Moves::SetUp() {
   s_.AddSessionClient(DrawStyle(kind_));
   const bool mixed = kind_ == Kind::kDetachable && world_.Chance(0.5);
   s_.AddSessionClient(DrawStyle(mixed ? Kind::kWithGrace : kind_));
-  if (world_.Chance(0.5)) s_.AddSessionlessClient();
+  if (world_.Chance(0.5) || cuts_zone_) s_.AddSessionlessClient();
 }
 
 void Moves::InjectShortFault(SessionClient& client, size_t address) {
