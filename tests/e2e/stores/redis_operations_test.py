@@ -105,11 +105,11 @@ def test_a_cluster_certificate_must_name_the_address_or_the_announced_hostname(f
 
 
 def test_a_stale_sentinel_is_passed_over(folder):
-    primary, dead, stale, good = free_ports(4)
-    with RedisServer(folder, "--bind", "127.0.0.1", "--port", primary):
-        with sentinel(folder, "a", dead, "--port", stale) as first, sentinel(folder, "b", primary, "--port", good):
+    primary, dead, stale, good, other = free_ports(5)
+    with RedisServer(folder, "--bind", "127.0.0.1", "--port", primary), sentinel(folder, "a", dead, "--port", stale) as first:
+        with sentinel(folder, "b", primary, "--port", good), sentinel(folder, "c", primary, "--port", other):
             first.program.out.wait_for("+monitor")
-            assert_grants(f"redis+sentinel://127.0.0.1:{stale},127.0.0.1:{good}/{NAME}")
+            assert_grants(f"redis+sentinel://127.0.0.1:{stale},127.0.0.1:{good},127.0.0.1:{other}/{NAME}")
 
 
 @pytest.mark.parametrize("setting", ["min-replicas-to-write", "maxmemory"])
