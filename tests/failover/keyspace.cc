@@ -155,8 +155,8 @@ Value Keyspace::ReadSorted(const Args& args, const Entry& entry) {
 
 Value Keyspace::Write(const Args& args, Entry& entry, int64_t now_ms) {
   const std::string& command = args[0];
-  if (command == "SET") {  // always with PX
-    entry = {"string", {{"", args[2]}}, now_ms + std::stoll(args[4])};
+  if (command == "SET") {
+    entry = {"string", {{"", args[2]}}, std::nullopt};
     return Status("OK");
   }
   if (command == "PEXPIRE" || command == "PEXPIREAT") {
