@@ -138,6 +138,10 @@ void Daemon::Serve() {
       AcquireOp reclaim = acquire;
       reclaim.operation = operation::Reclaim{hold.lock->token};
       Submit(std::move(reclaim));
+    } else if (now >= hold.release_at && hold.has_moved) {
+      hold.lock->valid_until = now;
+      Submit(ReleaseOp{
+          .hold = acquire.hold, .kind = ReleaseKind::kAll, .op_id = {}, .timed_out = true});
     } else if (now >= hold.release_at) {
       hold.lock->valid_until = now;
       Submit(ReleaseOp{acquire.hold, ReleaseKind::kOne, id + "r"});
@@ -161,6 +165,20 @@ void Daemon::Abandon(const std::string& hold_id) {
 
 void Daemon::AbandonLocks() {
   while (!holds_.empty()) Abandon(std::string(holds_.begin()->first));
+}
+
+void Daemon::MoveSessionsTo(Daemon& other) {
+  for (auto& [id, hold] : holds_) {
+    if (hold.lock->acquire.hold.session.empty() || hold.has_moved) continue;
+    const std::shared_ptr<Lock> lock = std::exchange(hold.lock, std::make_shared<Lock>(*hold.lock));
+    hold.has_moved = true;
+    hold.release_at = lock->valid_until;
+    if (world_.Chance(30)) hold.renew_at = BootTime::Infinite();
+    ++lock->acquire.hold.epoch;
+    lock->acquire.lease = options_.max_lease;
+    other.holds_[id] = {lock, world_.Now(), world_.Now() + options_.max_lease, other.losses_,
+                        other.losses_};
+  }
 }
 
 void Daemon::OnStoreReply(StoreReply reply) {

@@ -63,6 +63,8 @@ class Daemon final : private StoreListener {
   void ExitAfterLoss(absl::Duration delay) { exit_after_loss_ = delay; }
   // Stops serving its sessions' locks, as when their clients are cut off.
   void AbandonLocks();
+  // Its sessions resume at `other`. This daemon does not notice, and times them out later.
+  void MoveSessionsTo(Daemon& other);
 
  private:
   struct Hold {
@@ -74,6 +76,7 @@ class Daemon final : private StoreListener {
     uint64_t restored = 0;  // the same, but maybe with a shorter lease
     RenewalNote note = {};
     bool busy = false;  // a request is in flight
+    bool has_moved = false;
   };
   struct Pending {
     StoreRequest request;

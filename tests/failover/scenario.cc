@@ -7,6 +7,7 @@
 
 #include "src/store/redis/protocol/hash_slot.h"
 #include "src/store/redis/protocol/key_layout.h"
+#include "src/store/redis/protocol/known_records.h"
 #include "tests/failover/daemon.h"
 
 namespace holdfast::failover {
@@ -78,7 +79,7 @@ class Scenario {
   const size_t replicas_;
   // Only a long lease is renewed on the fast path.
   const absl::Duration max_lease_ =
-      absl::Seconds(!in_cluster_ && !has_sentinels_ && world_.Chance(20) ? 10 : 6);
+      absl::Seconds(!in_cluster_ && world_.Chance(has_sentinels_ ? 10 : 20) ? 10 : 6);
   Servers servers_;
   Checker checker_;
   const size_t acked_replicas_ = replicas_ > 0 && world_.Chance(10) ? 1 : 0;
@@ -95,6 +96,13 @@ void Scenario::Run() {
   for (size_t i = 2 + world_.Below(2); i > 0; --i) StartDaemon();
   world_.Run(world_.Millis(2000, 6000));
   if (world_.Chance(15)) StepClock();
+  if (max_lease_ == redis::kLeastKnownLease && has_sentinels_) {
+    CutOffNewDaemon();  // with a shorter lease, its wait outlasts every promise
+  } else if (max_lease_ == redis::kLeastKnownLease && world_.Chance(50)) {
+    world_.Run(max_lease_);  // a hold's second renewal is its first fast one
+    Evict();
+    world_.Run(max_lease_);
+  }
   if (in_cluster_ && world_.Chance(60)) world_.Run(kClusterSettling);
   for (size_t i = 2 + world_.Below(4); i > 0; --i) {
     for (size_t shard = 0; shard < servers_.shards(); ++shard) {
@@ -121,7 +129,6 @@ void Scenario::InjectFault() {
       {"failover", 5, &Scenario::Failover},
       {"failback", 6, &Scenario::Failback},
       {"cut zone", has_sentinels_ ? 16U : 0U, &Scenario::CutZone},
-      {"cut zone with a new daemon", has_sentinels_ ? 6U : 0U, &Scenario::CutOffNewDaemon},
       {"restart", 3, &Scenario::Restart},
       {"restart between jobs", 40 * (1 - replicated), &Scenario::RestartBetweenJobs},
       {"flush", 1, &Scenario::Flush},
@@ -245,6 +252,8 @@ void Scenario::CutZone() {
   servers_.Cut(successor);
   world_.Run(world_.Millis(0, world_.Chance(70) ? 300 : 4000));
   servers_.Promote(successor);
+  Daemon& left = AnyDaemon();
+  if (Daemon& chosen = AnyDaemon(); &chosen != &left) left.MoveSessionsTo(chosen);
   for (size_t i = 1 + world_.Below(4); i > 0; --i) {
     world_.Run(world_.Millis(0, 5000));
     if (world_.Chance(25)) world_.Chance(50) ? StartDaemon() : StopDaemon();
@@ -258,7 +267,7 @@ void Scenario::CutZone() {
 void Scenario::CutOffNewDaemon() {
   Server& successor = *world_.Pick(servers_.OthersOf(0));
   if (!successor.linked || successor.follows != &servers_.PrimaryOf(0)) return;
-  const absl::Duration alone = world_.Millis(3000, 5000);
+  const absl::Duration alone = max_lease_ - world_.Millis(1200, 2400);
   servers_.Lag(successor, max_lease_);
   for (const auto& daemon : daemons_) {
     if (daemon->running()) daemon->process().BreakConnections(alone);

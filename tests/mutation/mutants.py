@@ -96,7 +96,7 @@ MUTANTS = [
     ("permit-waiter-starves", DISTANCES, "lock_table_acquire.cc", "now - first->since < limits::kBargingPatience", "true"),
     ("failed-sets-keep-a-key", ELSEWHERE, "acquire_sets.cc", "!IsMember(*hold)", "hold->count == 1"),
     ("fenced-undo-loses-hold", ELSEWHERE, "releases.cc", "hold.client_count > 0;", "false;"),
-    ("unconfirmed-timeout-frees", ("sim", "Search.RedisMoves"), "release.lua", " or request.timed_out", ""),
+    ("timeout-untold", ENGINE, "scheduler.cc", "= cleanup->timed_out;", "= cleanup == nullptr;"),
     ("grant-in-grace", SIM, "lock_table_acquire.cc", "if (now < grace_until_) return InGrace", "if (false) return InGrace"),
     # The rules for choosing a daemon.
     ("stays-without-store", OUTAGES, "session_machine.cc", "return stream_.impaired && state_ !=", "return false && state_ !="),
@@ -183,6 +183,7 @@ REMOVED_RULES = [
     ("unconfirmed-replica-wait", SENTINEL, [
         ("standing.cc", "std::min(now, confirmed_) < since_", "now < since_"),
         ("registration.lua", "CLOCK_SKEW > entry.cautious", "CLOCK_SKEW > entry.now")]),
+    ("unconfirmed-timeout-frees", SENTINEL, [("release.lua", " or request.timed_out", "")]),
     ("sentinel-majority", SENTINEL, [("confirmation.cc", "continues ? (size + 1) / 2 : size / 2 + 1", "1")]),
     ("every-replica", SENTINEL, [("confirmation.cc", "least = std::min(least, offset);", "least = offset;")]),
     ("failback", SENTINEL, [

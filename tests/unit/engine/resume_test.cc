@@ -501,5 +501,20 @@ TEST_F(Resume, AtADrainWithoutItsClientItHoldsNothingUp) {
   EXPECT_EQ(rig_.OwnerOf("k"), kAlice);
 }
 
+TEST_F(Resume, TheStoreIsToldThatASessionHasOnlyTimedOut) {
+  Open(1, 6);
+  rig_.Take(1, rig_.MakeAcquire("k", kAlice));
+  Break(1);
+  rig_.Pass(kGrace - absl::Seconds(1));
+  rig_.HoldUp();
+  rig_.Pass(absl::Seconds(2));
+  EXPECT_EQ(std::ranges::count_if(rig_.held_up(),
+                                  [](const StoreRequest& request) {
+                                    const auto* release = std::get_if<ReleaseOp>(&request.op);
+                                    return release != nullptr && release->timed_out;
+                                  }),
+            1);
+}
+
 }  // namespace
 }  // namespace holdfast::engine

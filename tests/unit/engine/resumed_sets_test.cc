@@ -72,6 +72,7 @@ TEST_F(ResumeElsewhere, ACancellationLeavesNoEarlierGrantThatTheClientCannotUndo
     const AcquireOp& attempt = std::get<AcquireOp>(request.op);
     TakeElsewhere(std::string(attempt.hold.name.key), 6, std::string(attempt.op_id));
   }
+  rig_.Do(ConfirmResume{1});
   for (const uint64_t request : requests) rig_.Do(Cancel{{1, request}});
   rig_.LetGo();
   EXPECT_TRUE(rig_.Answer<Grant>(1, requests[0]));
@@ -88,6 +89,7 @@ TEST_F(ResumeElsewhere, ACancellationOfARepeatedWaitTakesEffectWhenTheStoreRefus
   AcquireAll set = MakeSet({"a", "b"}, absl::Minutes(1), kAlice);
   set.command_id = "c2";
   const uint64_t requests[] = {rig_.Tell(1, one), rig_.Tell(1, set)};
+  rig_.Do(ConfirmResume{1});
   for (const uint64_t request : requests) rig_.Do(Cancel{{1, request}});
   rig_.LetGo();
   for (const uint64_t request : requests) {
