@@ -107,11 +107,14 @@ def test_no_lock_is_lost_while_only_these_are_down(down, stack, zones, start_sto
     holds = [stack.enter_context(RawSession(address, ttl=lease, lease=lease)).acquire(f"job-{lease}") for lease in (30, MAX_LEASE)]
     with redis.Redis("127.0.0.1", store.sentinels[0]) as sentinel:
         replicas = [replica["port"] for replica in sentinel.sentinel_slaves(NAME)]
+        primary = sentinel.sentinel_master(NAME)["port"]
     assert len(replicas) == 2
 
     for port in store.sentinels if down == "sentinels" else replicas:
         with redis.Redis("127.0.0.1", port) as server:
             server.shutdown()
+    with redis.Redis("127.0.0.1", primary) as server:
+        assert server.client_kill_filter(_type="normal") > 0
     stays(lambda: all(hold.is_valid() for hold in holds), MAX_LEASE + 3 * RENEWAL, "the locks are held")
 
     client = stack.enter_context(UnaryClient(address))

@@ -93,6 +93,15 @@ TEST_F(ConfirmationTest, ALoneSentinelConfirmsNothing) {
   EXPECT_EQ(WithOffsets(11, 0, {}), "p 0");
 }
 
+TEST_F(ConfirmationTest, TheReplicasOfASentinelThatWasResetConfirmNothing) {
+  SentinelReport& report = Report("a", 10);
+  report.group_size = report.replica_count = 1;
+  report.replicas = std::set<std::string>{"r:1"};
+  Decide();
+  WithOffsets(11, 100, {{"r:1", 100}});
+  EXPECT_EQ(WithOffsets(12, 200, {{"r:1", 200}}), "p 0");
+}
+
 TEST_F(ConfirmationTest, ResettingASentinelDoesNotShrinkTheGroup) {
   Confirmation behind_one_name(1);
   Report("a", 10);

@@ -20,6 +20,7 @@ constexpr absl::Duration kUrgentInterval = absl::Milliseconds(100);
 // ends.
 constexpr absl::Duration kResetPollInterval = absl::Milliseconds(250);
 
+constexpr char kUnreclaimed[] = "a lock that was not reclaimed may be in use";
 constexpr char kRaisedMaxLease[] =
     "this daemon has a greater --max-lease than the others, and waits until they have read it";
 constexpr char kMissingReplica[] =
@@ -156,8 +157,7 @@ Recovery::Effects Recovery::OnEntryWritten(const Standing::Entry& entry, absl::D
                                            bool early, BootTime sent, BootTime now) {
   UpdateEntry(entry, early && grace > absl::ZeroDuration(), sent, now);
   UpdateGrace(grace,
-              grace > absl::ZeroDuration() ? "a lock that was not reclaimed may be in use"
-                                           : "every daemon has reclaimed its locks",
+              grace > absl::ZeroDuration() ? kUnreclaimed : "every daemon has reclaimed its locks",
               now);
   return TakeEffects();
 }
@@ -226,7 +226,8 @@ void Recovery::OnAdmitted(BootTime now) {
   if (const std::optional<Opened> opened = std::exchange(awaiting_replicas_, std::nullopt)) {
     return BecomeReady(*opened, /*lost_data=*/false, now);
   }
-  if (ready_) ReportGrace("every replica knows this daemon", now);
+  const bool waits = server_grace_until_ > now;
+  if (ready_) ReportGrace(waits ? kUnreclaimed : "every replica knows this daemon", now);
 }
 
 Recovery::Effects Recovery::SignOff(BootTime now) {

@@ -115,13 +115,16 @@ bool Confirmation::OnReports(Reports reports, bool try_another) {
     confirmed_ = std::max(confirmed_, tally.at);
     group_size_ = tally.group_size;
   }
-  NoteReplicas(reports, /*replace=*/has_majority);
+  NoteReplicas(reports, has_majority);
   return replaced;
 }
 
-void Confirmation::NoteReplicas(Reports reports, bool replace) {
+void Confirmation::NoteReplicas(Reports reports, bool has_majority) {
+  bool replace = has_majority;
   for (const SentinelReport* report : reports) {
     if (!report->primary.IsSame(*primary_) || !report->replicas.has_value()) continue;
+    // One that was reset in a cut zone knows only the sentinels and replicas of that zone.
+    if (!has_majority && 2 * report->group_size <= listed_ - CountAliases(reports)) continue;
     if (std::exchange(replace, false)) {
       replicas_.reset();
       replica_count_ = 0;

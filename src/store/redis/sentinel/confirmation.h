@@ -91,7 +91,7 @@ class Confirmation {
 
   Tally Count(Reports reports, const SentinelReport::Primary& primary) const;
   const SentinelReport::Primary* Successor(Reports reports, bool try_another) const;
-  void NoteReplicas(Reports reports, bool replace);
+  void NoteReplicas(Reports reports, bool has_majority);
 
   const size_t listed_;
   std::optional<SentinelReport::Primary> primary_;

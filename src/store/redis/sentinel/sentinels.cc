@@ -193,10 +193,12 @@ void Sentinels::FailIfAllAreDown() {
       failures.push_back(link->failure());
     }
   }
-  const absl::Status status = Fail(
+  absl::StatusOr<RedisUrl> primary = Fail(
       Reason::kStoreUnreachable, "",
       absl::StrCat("no sentinel reported the primary's address: ", absl::StrJoin(failures, "; ")));
-  for (const Connection::Found& found : std::exchange(finding_, {})) found(status);
+  // Its replicas can go on confirming it.
+  if (confirms() && IsConfirmed()) primary = url_.At(confirmation_.primary()->address);
+  for (const Connection::Found& found : std::exchange(finding_, {})) found(primary);
 }
 
 std::optional<int64_t> Sentinels::epoch() const {
