@@ -102,7 +102,7 @@ std::string TextOf(const std::string& key, const v1::ForceReleaseResponse& answe
         Text(answer.free_within()), "; use --immediate to free it now\n");
   }
   if (answer.ended() == 0) {
-    return absl::StrCat(key, " has no matching holder; nothing was released\n");
+    return absl::StrCat(key, " has no matching holder\n");
   }
   absl::StrAppend(&text, "The key will be free once the holder stops");
   if (answer.has_free_within()) {
