@@ -175,7 +175,8 @@ void JudgeSentinels(absl::Span<const SentinelFacts> sentinels, Findings* finding
       check.Warn(cause, "A failover needs a majority of the sentinels.", fix);
     } else if (absl::IsFailedPrecondition(sentinel.quorum)) {
       check.Warn(std::string(sentinel.quorum.message()), "It cannot start a failover.",
-                 "Start the missing sentinels. SENTINEL RESET forgets those that you removed.");
+                 "Start the missing sentinels. SENTINEL RESET forgets those that you removed; do "
+                 "not run it during a partition.");
     } else if (!sentinel.quorum.ok()) {
       check.Skip(StrCat("quorum unknown: ", sentinel.quorum.message()),
                  "Allow +sentinel|ckquorum.");
@@ -191,7 +192,8 @@ void JudgeSentinels(absl::Span<const SentinelFacts> sentinels, Findings* finding
                "Reconnect or reconfigure the sentinel that names the old primary.");
   } else if (known > 0 && known < kFewestSentinels) {
     group.Warn(StrCat("sentinels that monitor the primary: ", known),
-               "With fewer than three, the loss of one prevents a failover.",
+               "With fewer than three, the loss of one prevents a failover, and can keep a new "
+               "daemon from serving.",
                "Run three sentinels on separate hosts.");
   }
 }
@@ -214,7 +216,8 @@ bool JudgeConfirmation(absl::Span<const SentinelFacts> sentinels, Findings* find
         StrCat("the sentinels list members that are down: ", absl::StrJoin(down, ", ")),
         "If a majority of the listed sentinels and any listed replica are down together, locks are "
         "lost.",
-        "Start them. SENTINEL RESET, on one sentinel at a time, forgets those that you removed.");
+        "Start them. SENTINEL RESET, on one sentinel at a time, forgets those that you removed; do "
+        "not run it during a partition.");
   }
   return true;
 }
