@@ -160,7 +160,9 @@ TEST_P(LeaseTest, MaxHoldEndsARenewedHold) {
   }
   EXPECT_LT(loop_.clock().Now(), end);
   // A server on which the hold was just mended may have it for as long as that took.
-  AcquireWhenFree(Acquire(Hold("k", "b")), absl::Seconds(5));
+  // With Sentinel, the key is free at the next confirmation.
+  AcquireWhenFree(Acquire(Hold("k", "b")),
+                  absl::Seconds(GetParam().name == "RedisBehindSentinel" ? 5 : 1));
 }
 
 TEST_P(LeaseTest, BusySaysWhenTheKeyCanBecomeFree) {
