@@ -11,6 +11,7 @@ import pytest
 
 from framework.daemon import BIN, Daemon
 from framework.doctor import Report
+from framework.postgres_backup import Dump
 from framework.postgres_server import PgBouncer, PostgresServer, program, url_of
 from framework.relay import Relay
 from framework.requests import outcome
@@ -202,6 +203,7 @@ def test_a_lock_survives_a_rotation_of_users_that_follows_the_manual(folder, ser
     assert Report(daemon).problems == {"postgres-durability": "warning"}
     server.sql(f"COMMENT ON FUNCTION holdfast.server_id IS NULL; {printed_schema()}", user="holdfast_green")  # as an upgrade does
     assert server.sql(GUARD, grant.fencing_token) == [("written",)]
+    Dump(server, url_of(server, user="administrator")).restore()
 
 
 def test_doctor_warns_if_the_timeline_is_hidden(server, stack):
