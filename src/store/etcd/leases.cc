@@ -21,7 +21,7 @@ constexpr int64_t kLongestOftenReplaced = 512;
 // The longest expected time from choosing a lease until etcd applies the write.
 constexpr absl::Duration kMaxTransit = absl::Seconds(5);
 // The next lease is requested at half of this, so that a steady load does not wait for it.
-constexpr size_t kMaxRecordsPerLease = 256;
+constexpr size_t kMaxRecordsPerLease = 64;
 
 int64_t BucketFor(absl::Duration keep) {
   int64_t seconds = kShortest;

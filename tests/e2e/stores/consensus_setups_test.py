@@ -40,7 +40,7 @@ def test_the_documented_etcd_user_has_few_records_on_each_lease(stack: ExitStack
     for pending in [session.begin_acquire(f"k{number}") for number in range(700)]:
         assert pending.result(60).HasField("grant")
     records = json.loads(etcd.run("etcdctl get --prefix holdfast/default/ --write-out=json"))["kvs"]
-    assert 100 <= max(collections.Counter(record["lease"] for record in records).values()) <= 256
+    assert 25 <= max(collections.Counter(record["lease"] for record in records).values()) <= 64
 
 
 def test_waiters_behind_the_etcd_proxy_get_their_own_keys(stack: ExitStack, folder: str) -> None:
