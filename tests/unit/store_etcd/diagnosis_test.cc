@@ -27,6 +27,13 @@ TEST(EtcdDiagnosisTest, AMemberWithoutALeader) {
   EXPECT_EQ(ProblemsOfMember(false, 1, 0), "error etcd-member: the member has no leader\n");
 }
 
+TEST(EtcdDiagnosisTest, AHiddenStatusDoesNotBlameTheRightsOnThePrefix) {
+  Findings findings;
+  JudgeMembers({{"a:2379", absl::PermissionDeniedError("grant readwrite")}}, &findings);
+  ASSERT_EQ(findings.size(), 1);
+  EXPECT_EQ(findings[0].message, "this etcd does not show its status to the store's user");
+}
+
 TEST(EtcdDiagnosisTest, AFullDatabaseWhoseStatusIsHidden) {
   Findings findings;
   const absl::Status full =

@@ -74,7 +74,8 @@ void JudgeMembers(absl::Span<const MemberFacts> members, Findings* findings) {
       ReportMissingVoter(check, member.status.ok() ? "the member has no leader" : cause, usable,
                          members.size());
     } else if (!member.status.ok()) {
-      check.Skip(cause, "Run etcdctl endpoint status as root.");
+      check.Skip("this etcd does not show its status to the store's user",
+                 "Run etcdctl endpoint status as root.");
     } else {
       check.Ok(StrCat("etcd ", member.status->version, ", has a leader"));
       JudgeSpace(*member.status, Check(findings, "etcd-space", member.address));
