@@ -87,6 +87,7 @@ class Calls {
   BootTime last_response_at() const { return last_response_at_; }
   // Whether a call has lately taken long.
   bool slow() const { return last_response_at_ < slow_until_; }
+  absl::Duration last_round_trip() const { return last_round_trip_; }
 
   bool has_login() const { return !login_.user.empty(); }
   const std::string& token() const { return token_; }

@@ -24,6 +24,8 @@ constexpr int kMaxRefusals = 4;
 constexpr absl::Duration kEventsKept = absl::Seconds(10);
 // An etcd lease of this length serves many renewals, which saves each of them a round trip.
 constexpr absl::Duration kRenewalKeptIfSlow = absl::Minutes(5);
+// If a record lasts for fewer round trips, its renewal cannot spare one for an emptier etcd lease.
+constexpr int kUrgentRoundTrips = 15;
 
 Reply NotDone(const grpc::Status& why) {
   Reply reply;
@@ -88,7 +90,9 @@ void Changes::FindLease(Write write) {
   if (change.value.empty() && change.news.empty()) return ready_.push_back(std::move(write));
   absl::Duration keep = change.value.empty() ? kEventsKept : change.keep;
   if (change.renews() && calls_->slow()) keep = std::max(keep, kRenewalKeptIfSlow);
-  write.lease = leases_->Cached(keep, record);
+  const bool is_urgent =
+      change.renews() && change.keep < kUrgentRoundTrips * calls_->last_round_trip();
+  write.lease = leases_->Cached(keep, record, is_urgent);
   write.lease_age = leases_->AgeFor(keep);
   if (write.lease != 0) return ready_.push_back(std::move(write));
   leases_->Find(

@@ -31,12 +31,13 @@ int64_t BucketFor(absl::Duration keep) {
 
 }  // namespace
 
-int64_t Leases::Cached(absl::Duration keep, RecordId record) {
+int64_t Leases::Cached(absl::Duration keep, RecordId record, bool is_urgent) {
   const int64_t seconds = BucketFor(keep);
   Bucket& bucket = buckets_[seconds];
   const BootTime now = clock_->Now();
   const size_t records = bucket.records.size();
-  if (bucket.lease == 0 || now >= bucket.good_until || records >= kMaxRecordsPerLease) return 0;
+  if (bucket.lease == 0 || now >= bucket.good_until) return 0;
+  if (records >= kMaxRecordsPerLease && !is_urgent) return 0;
   const bool is_due = now >= bucket.renew_at || records >= kMaxRecordsPerLease / 2;
   if (is_due && bucket.requests == 0) Grant(seconds);
   if (has_user_) bucket.records.insert(record);

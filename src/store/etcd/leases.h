@@ -38,7 +38,8 @@ class Leases {
   // Returns a lease that outlasts a write sent now by `keep` rounded up to a power of two in
   // seconds, and by at least 16 s. It may last a quarter and a few seconds longer. 0: there is no
   // usable one. If the lease is due for replacement, this also requests the next one.
-  int64_t Cached(absl::Duration keep, RecordId record);
+  // An urgent write may use a full lease until the next one arrives.
+  int64_t Cached(absl::Duration keep, RecordId record, bool is_urgent = false);
   // The same, but if there is no usable lease, it requests one and waits for it. The callback may
   // come from within the call.
   void Find(absl::Duration keep, OnLease on_lease, RecordId record = 0);
