@@ -31,6 +31,8 @@ class StoreEnvironment {
   virtual bool has_permits() const { return true; }
   virtual bool has_lines() const { return true; }
   virtual bool tells_in_order() const { return true; }  // those who watch
+  // Whether every server has the watch. A quorum is enough to confirm it.
+  virtual bool is_watched_everywhere() const { return true; }
   // Whether it can be one of several that keep holds together, and is not itself made of such.
   virtual bool keeps_agreements() const { return true; }
 };

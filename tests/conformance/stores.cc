@@ -93,6 +93,12 @@ class RedlockEnvironment final : public StoreEnvironment {
   bool has_lines() const override { return false; }
   bool tells_in_order() const override { return false; }
   bool keeps_agreements() const override { return false; }
+  bool is_watched_everywhere() const override {
+    for (size_t i = 0; i < kServers; ++i) {
+      if (Server(i)->Get({"HEXISTS", prefix_ + "#state", "watch"}) != "1") return false;
+    }
+    return true;
+  }
 
  private:
   const std::string prefix_ = NextPrefix();

@@ -19,7 +19,10 @@ class WatchTest : public StoreTest {
  protected:
   void SetUp() override {
     StoreTest::SetUp();
-    if (client_ != nullptr) Expect<Subscribed>(WatchOp{"default", ""});
+    if (client_ == nullptr) return;
+    Expect<Subscribed>(WatchOp{"default", ""});
+    // A server that joined later could report the end in NewsOf() before the others' events.
+    EXPECT_TRUE(loop_.RunUntil([this] { return environment_->is_watched_everywhere(); }));
   }
 
   // The news of a key until now.
