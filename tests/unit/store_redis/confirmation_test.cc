@@ -143,6 +143,20 @@ TEST_F(ConfirmationTest, AHelloCountsOnlyWellAfterTheSentinelNamedThePrimary) {
   EXPECT_EQ(Decide(), "p 16");
 }
 
+TEST_F(ConfirmationTest, AfterAGapHellosCountOnlyOnceTheyAreSteady) {
+  SentinelReport& report = Report("a", 10);
+  const auto hello_at = [&](int second) {
+    SentinelReport::Peer peer{"b", {}, Second(second)};
+    peer.Follow(report.peers);
+    report.peers = {peer};
+    report.asked = Second(second);
+    return Decide();
+  };
+  EXPECT_EQ(hello_at(20), "p 17");
+  for (const int second : {90, 100, 102, 104, 106}) EXPECT_EQ(hello_at(second), "p 17");
+  EXPECT_EQ(hello_at(108), "p 105");
+}
+
 TEST_F(ConfirmationTest, EveryKnownReplicaMustPassTheOffset) {
   Report("a", 10);
   Decide();

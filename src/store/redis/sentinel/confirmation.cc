@@ -13,6 +13,8 @@ namespace {
 
 // Sentinels exchange hellos every 2 s, and adopt a higher epoch that they find in one.
 constexpr absl::Duration kGossipDelay = absl::Seconds(3);
+// A partition that heals first delivers the hellos that it has held up, which only look new.
+constexpr absl::Duration kSteadyHellos = absl::Seconds(7);
 constexpr size_t kMaxOffsets = 64;
 
 // When each sentinel last named `primary`, newest first. One that the daemon cannot reach counts by
@@ -31,6 +33,7 @@ std::vector<BootTime> VotesFor(const SentinelReport::Primary& primary,
     vote(report->id, report->asked);
     // A restarted sentinel dates all hellos at its start, which is before `named_since`.
     for (const SentinelReport::Peer& peer : report->peers) {
+      if (peer.heard < peer.returned + kSteadyHellos) continue;
       if (peer.heard > report->named_since + kGossipDelay) vote(peer.id, peer.heard - kGossipDelay);
     }
   }
@@ -52,6 +55,11 @@ size_t CountAliases(Confirmation::Reports reports) {
 }
 
 }  // namespace
+
+void SentinelReport::Peer::Follow(const std::vector<Peer>& before) {
+  const auto was = std::ranges::find(before, id, &Peer::id);
+  if (was != before.end()) returned = heard - was->heard > kGossipDelay ? heard : was->returned;
+}
 
 Confirmation::Tally Confirmation::Count(Reports reports,
                                         const SentinelReport::Primary& primary) const {

@@ -40,7 +40,11 @@ struct SentinelReport {
   struct Peer {
     std::string id;
     RedisAddress address;
-    BootTime heard;  // its last hello came no earlier
+    BootTime heard;          // its last hello came no earlier
+    BootTime returned = {};  // when its hellos last began again after a gap
+
+    // Sets `returned`, from the same sentinel's previous list.
+    void Follow(const std::vector<Peer>& before);
   };
 
   std::string id;

@@ -87,7 +87,7 @@ void SentinelLink::AskForLists() {
   Query({"SENTINEL", "MYID"},
         [this](const redisReply& id) { next_.id = std::string(TextOf(&id)); });
   Query({"SENTINEL", "SENTINELS", name}, [this](const redisReply& peers) {
-    next_.peers.clear();
+    const std::vector<SentinelReport::Peer> before = std::exchange(next_.peers, {});
     for (const redisReply* peer : absl::MakeConstSpan(peers.element, peers.elements)) {
       const absl::Duration silence = absl::Milliseconds(
           NumberField<uint32_t>(*peer, "last-hello-message").value_or(UINT32_MAX));
@@ -95,6 +95,7 @@ void SentinelLink::AskForLists() {
           {std::string(TextField(*peer, "runid")),
            {std::string(TextField(*peer, "ip")), NumberField<int>(*peer, "port").value_or(0)},
            next_.asked - silence});
+      next_.peers.back().Follow(before);
     }
   });
   Query({"SENTINEL", "REPLICAS", name}, [this](const redisReply& replicas) {
