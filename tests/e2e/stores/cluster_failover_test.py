@@ -85,6 +85,8 @@ def test_planned_failovers_of_all_shards_and_back_pause_only_briefly(cluster):
             client.release(after)
             until(lambda primary=primary, key=key: is_registered_replica(cluster, primary, key), 30,
                   "the former primary is a known replica")
+            # The daemon closes this connection within a second. After a quick failback, that would refuse a request in flight.
+            cluster.ask(primary, "CLIENT KILL", "TYPE", "normal")
         until(lambda: daemon.health() == "SERVING", 10, "the daemon serves")
         assert session.lost.empty()
         assert [session.release(hold) for hold in holds] == [0, 0, 0]
