@@ -147,6 +147,7 @@ class EngineLoop::Impl final : public StoreListener {
   std::optional<engine::DrainDone> drained_;
   BootTime armed_for_ = BootTime::Infinite();
   std::optional<bool> serving_;
+  bool in_grace_ = false;  // when `serving_` was last judged
   std::optional<bool> routable_;
   bool heard_of_store_ = false;
 };

@@ -166,7 +166,7 @@ void EngineLoop::Impl::EndTurn() {
     if (asked) answers_at_once_ = unanswered_ == 0;
     flushed = true;
   }
-  NoticeServing(now);
+  NoticeServing(clock_.Now());  // the store may have ended a grace period in this turn
   const engine::EngineStatus status = engine_.status();
   if (handovers_ != nullptr && handovers_->Poll(events_, status.draining)) WakeForMore();
   if (fleet_ != nullptr && fleet_->Exchange(events_, status)) WakeForMore();
@@ -247,7 +247,8 @@ void EngineLoop::Impl::NoticeServing(BootTime now) {
     LogWarn("the store does not respond; health checks fail until it does");
   if (std::exchange(routable_, routable) != routable && hooks_.on_routable)
     hooks_.on_routable(routable);
-  const bool serving = routable && status.grace_until <= now && !probe_->awaits_first_grant();
+  in_grace_ = status.grace_until > now;
+  const bool serving = routable && !in_grace_ && !probe_->awaits_first_grant();
   if (serving_ == serving) return;
   serving_ = serving;
   if (hooks_.on_serving) hooks_.on_serving(serving);
@@ -255,8 +256,7 @@ void EngineLoop::Impl::NoticeServing(BootTime now) {
 
 void EngineLoop::Impl::ArmTimer(BootTime now) {
   BootTime next = engine_.NextDeadline();
-  const BootTime grace_until = engine_.status().grace_until;
-  if (grace_until > now) next = std::min(next, grace_until);
+  if (in_grace_) next = std::min(next, engine_.status().grace_until);
   if (next.is_infinite()) {
     uv_timer_stop(&timer_);
   } else if (next != armed_for_ || uv_is_active(reinterpret_cast<uv_handle_t*>(&timer_)) == 0) {

@@ -120,6 +120,38 @@ class RemoteStore final : public Store {
   YesStore store_{absl::OkStatus()};
 };
 
+// Ends its grace period from within Flush(), as the embedded store does, and takes time for that.
+// It repeats this in every turn, so that a chance wake-up of the loop changes nothing.
+class GraceStore final : public Store {
+ public:
+  explicit GraceStore(testing::FakeClock* clock) : clock_(*clock) {}
+
+  absl::Status Start(StoreListener* listener) override {
+    listener_ = listener;
+    Report(StoreEvent::Kind::kUp, {});
+    Report(StoreEvent::Kind::kGrace, absl::Hours(1));
+    return absl::OkStatus();
+  }
+  void Submit(StoreRequest /*request*/) override {}
+  void Flush() override {
+    if (!ends_) return;
+    clock_.now = clock_.now + absl::Milliseconds(1);
+    Report(StoreEvent::Kind::kGrace, {});
+  }
+  std::string Describe() const override { return "grace:"; }
+  void Stop() override {}
+  void EndGrace() { ends_ = true; }
+
+ private:
+  void Report(StoreEvent::Kind kind, absl::Duration remaining) {
+    listener_->OnStoreEvent({.kind = kind, .name = {}, .remaining = remaining, .detail = {}});
+  }
+
+  testing::FakeClock& clock_;
+  StoreListener* listener_ = nullptr;
+  bool ends_ = false;
+};
+
 class Collector final : public EventSink {
  public:
   bool Deliver(absl::Span<engine::Event> events) override {
@@ -200,6 +232,24 @@ TEST_F(EngineLoopTest, WhatIsHandedOverIsDoneInOrderOrNotAtAll) {
   loop->Stop();
   loop->InTurn([&] { done.push_back(4); });
   EXPECT_EQ(done, (std::vector<int>{1, 2, 3}));
+}
+
+TEST_F(EngineLoopTest, AnIdleLoopServesOnceAGracePeriodEndsWithinATurn) {
+  testing::FakeClock clock;
+  auto owned = std::make_unique<GraceStore>(&clock);
+  GraceStore* const store = owned.get();
+  std::promise<void> serves;
+  const auto on_serving = [&](bool serving) {
+    if (serving) serves.set_value();
+  };
+  EngineLoop loop(
+      engine::EngineOptions(),
+      [&](uv_loop_s*) -> absl::StatusOr<std::unique_ptr<Store>> { return std::move(owned); }, &ids_,
+      clock, EngineLoop::Hooks{on_serving, nullptr});
+  ASSERT_TRUE(loop.Start().ok());
+  loop.InTurn([store] { store->EndGrace(); });
+  EXPECT_EQ(serves.get_future().wait_for(std::chrono::seconds(30)), std::future_status::ready);
+  loop.Stop();
 }
 
 // What a client has under way is worked off in parts, so that it has something to do meanwhile.
