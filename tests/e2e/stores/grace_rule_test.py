@@ -46,6 +46,8 @@ CASES = {
     "a recent restart": ({**RESTARTED, "uptime": 20}, (1040, 0)),
     "a restart during a longer grace period": ({**RESTARTED, "uptime": 20, "grace": 1050, "early": True}, (1050, 0)),
     "an old, empty server": ({"marker": "none", "origin": "new", "uptime": 500}, NONE),
+    "a server that is just old enough": ({"marker": "none", "origin": "new", "uptime": 60, "no_grace": True}, NONE),
+    "a restart just long enough ago": ({**RESTARTED, "uptime": 60}, NONE),
     "a young server": ({"marker": "none", "origin": "new", "uptime": 20}, (1040, 0)),
     "an empty server with a past": ({"marker": "none", "origin": "new", "doubt": "flushed"}, (FULL, 0)),
     "a greater max lease during a grace period": ({"grace": 1010, "early": True, "raised_by": 30}, (1040, 0)),

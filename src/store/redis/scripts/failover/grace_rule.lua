@@ -30,7 +30,7 @@ return function(facts)
   end
 
   if facts.marker == 'other' and facts.uptime then
-    grace, early = math.max(grace, facts.uptime > facts.span and 0 or full - facts.uptime), false
+    grace, early = math.max(grace, facts.uptime >= facts.span and 0 or full - facts.uptime), false
     why = grace > now and 'the server restarted less than --max-lease ago' or 'the server restarted over --max-lease ago'
   elseif facts.marker == 'other' then
     local doubt = facts.doubt or facts.grace > now and 'the previous primary was still in a grace period'
@@ -42,7 +42,7 @@ return function(facts)
   elseif facts.marker == 'none' and facts.doubt then
     grace, early, why = full, false, 'no marker, and ' .. facts.doubt
   elseif facts.marker == 'none' then
-    grace, early = facts.uptime > facts.span and 0 or full - facts.uptime, false
+    grace, early = facts.uptime >= facts.span and 0 or full - facts.uptime, false
     why = grace == 0 and 'new to this server' or 'the server started less than --max-lease ago'
   elseif facts.doubt then
     pause_until(full, facts.doubt)
