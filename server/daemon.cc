@@ -102,14 +102,11 @@ void WarnIfOpenToAll(const std::vector<ListenSocket>& sockets, const Options& op
 }
 
 StoreOptions StoreOptionsOf(const Options& options, const std::string& daemon_id) {
-  return {options.store,
-          options.redis_prefix,
-          options.max_lease,
-          options.no_grace,
-          options.empty_state_grace,
-          options.acked_replicas,
-          daemon_id,
-          std::min(options.session_lease, options.max_lease)};
+  return {options.store, options.redis_prefix, options.max_lease, options.no_grace,
+          options.empty_state_grace, options.acked_replicas, daemon_id,
+          std::min(options.session_lease, options.max_lease),
+          // No daemon knows which release delays are running.
+          options.roster && options.release_delays.empty()};
 }
 
 // Where it serves, and what to try next. Parsed by nobody but for the `serving:`, `admin:` and

@@ -59,6 +59,7 @@ struct Options {
   bool per_request_limits = false;
   bool no_grace = false;
   bool empty_state_grace = false;  // else: no state means a new life
+  bool roster = true;              // the daemons may end a grace period by themselves
   size_t acked_replicas = 0;       // that must have a grant before it counts
   bool behind_proxy = false;
   size_t max_unsent_bytes = limits::kDefaultMaxUnsentBytes;

@@ -145,6 +145,7 @@ absl::StatusOr<std::unique_ptr<Store>> MakeRedis(const StoreOptions& options, uv
   redis.max_lease = options.max_lease;
   redis.no_grace = options.no_grace;
   redis.acked_replicas = options.acked_replicas;
+  redis.uses_roster = options.uses_roster;
   redis.daemon_id = options.daemon_id;
   redis.random = [ids = parts.ids] { return RandomNumber(*ids); };
   redis.clock = parts.clock;
@@ -195,6 +196,7 @@ absl::StatusOr<std::unique_ptr<Store>> MakeRedlock(const StoreOptions& options, 
   for (const absl::string_view url : ServersOfRedlock(options.url)) {
     StoreOptions one = options;
     one.url = std::string(url);
+    one.uses_roster = false;  // the other servers go on granting
     absl::StatusOr<std::unique_ptr<Store>> server = MakeRedis(one, loop, parts);
     if (!server.ok()) return server.status();
     servers.push_back(*std::move(server));

@@ -31,6 +31,7 @@ struct StoreOptions {
   size_t acked_replicas = 0;       // that must have a grant before it counts
   std::string daemon_id;
   absl::Duration session_lease = {};  // for the diagnosis
+  bool uses_roster = false;
 };
 
 // What stores need besides; each outlives the store.

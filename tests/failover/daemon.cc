@@ -74,6 +74,8 @@ Daemon::Daemon(World* world, Servers* servers, Checker* checker, Options options
   store.url = servers->Url();
   store.max_lease = options_.max_lease;
   store.acked_replicas = options_.acked_replicas;
+  store.uses_roster = options_.uses_roster;
+  store.daemon_id = options_.name;
   store.random = [this] {
     return world_.RandomFor(absl::StrCat(options_.name, " ", world_.Now().nanos()))();
   };
@@ -103,6 +105,7 @@ void Daemon::Submit(decltype(StoreRequest::op) op) {
 // some hash slots are new to each daemon.
 void Daemon::Acquire() {
   process_.At(world_.Now() + world_.Millis(1, options_.acquire_interval_ms), [this] { Acquire(); });
+  if (draining_) return;
   const auto& in_use = checker_.InUse();
   const std::string id = absl::StrCat(options_.name, "-", last_id_ + 1);
   const int64_t first_key = absl::ToInt64Seconds(world_.Now() - World::kStart);
@@ -117,6 +120,7 @@ void Daemon::Acquire() {
     op.limit = kPermits;
   }
   op.lease = options_.max_lease / (options_.short_leases && world_.Chance(50) ? 4 : 1);
+  if (options_.minimum_holds && world_.Chance(3)) op.min_hold = op.lease;
   Submit(std::move(op));
 }
 
@@ -143,6 +147,11 @@ void Daemon::Serve() {
       Submit(ReleaseOp{
           .hold = acquire.hold, .kind = ReleaseKind::kAll, .op_id = {}, .timed_out = true});
     } else if (now >= hold.release_at) {
+      // The checker goes on with the minimum hold.
+      hold.lock->valid_until = std::clamp(hold.lock->asked_at + acquire.min_hold - kValidityMargin,
+                                          now, hold.lock->valid_until);
+      const std::shared_ptr<Lock> checked =
+          std::exchange(hold.lock, std::make_shared<Lock>(*hold.lock));
       hold.lock->valid_until = now;
       Submit(ReleaseOp{acquire.hold, ReleaseKind::kOne, id + "r"});
     } else if (must_reclaim || now >= hold.renew_at) {
@@ -181,6 +190,13 @@ void Daemon::MoveSessionsTo(Daemon& other) {
   }
 }
 
+void Daemon::Drain() {
+  draining_ = true;
+  for (auto& [id, hold] : holds_) {
+    if (!hold.has_moved) hold.release_at = world_.Now();
+  }
+}
+
 void Daemon::OnStoreReply(StoreReply reply) {
   const auto found = pending_.extract(reply.id);
   if (found.empty()) return world_.Fail("a response to no request");
@@ -191,13 +207,20 @@ void Daemon::OnStoreReply(StoreReply reply) {
   const auto* const granted = std::get_if<Granted>(&reply.result);
   world_.Note(options_.name, " < ", id, " ", HoldOf(request).name.key, " ", Describe(reply));
   if (acquire != nullptr && acquire->is<operation::Acquire>()) {
+    if (granted != nullptr || std::holds_alternative<Busy>(reply.result)) last_served_ = now;
     if (granted == nullptr) return;
     const BootTime valid_until = sent + granted->lease_remaining - kValidityMargin;
     if (valid_until <= now) return;
-    const auto lock = std::make_shared<Lock>(Lock{*acquire, granted->token, now, valid_until});
+    const auto lock =
+        std::make_shared<Lock>(Lock{*acquire, granted->token, sent, now, valid_until});
     checker_.OnGranted(lock, sent);
     const absl::Duration use = world_.Millis(0, world_.Chance(70) ? 1000 : 10'000);
     holds_[id] = {lock, sent + acquire->lease / 3, now + use, losses_, losses_, granted->note};
+    return;
+  }
+  if (const auto* release = std::get_if<ReleaseOp>(&request.op)) {
+    if (std::holds_alternative<StoreFailure>(reply.result))
+      process_.At(now + kTickInterval, [this, again = *release] { Submit(again); });
     return;
   }
   const auto it = holds_.find(id);
@@ -227,10 +250,13 @@ void Daemon::OnStoreEvent(StoreEvent event) {
   if (event.kind == StoreEvent::Kind::kGrace) {
     if (event.remaining == absl::ZeroDuration() && losses_ > 0) {
       world_.Count(grace_until_ > now + absl::Seconds(2) ? "early end of grace" : "end of grace");
+      if (grace_until_ > now + absl::Seconds(2) && needs_roster_) world_.Count("end by the roster");
     }
     grace_until_ = now + event.remaining;
   }
   if (event.kind != StoreEvent::Kind::kForgot) return;
+  needs_roster_ = event.detail.starts_with("the primary has changed, and") ||
+                  event.detail == "this daemon last used another server";
   ++losses_;
   owes_reclaimed_ = true;
   process_.At(now, [this] { Serve(); });

@@ -20,6 +20,7 @@ namespace holdfast::failover {
 struct Lock {
   AcquireOp acquire;
   int64_t token = 0;
+  BootTime asked_at;
   BootTime granted_at;
   BootTime valid_until;  // by its holder's clock; lowered at its release
 };
@@ -50,6 +51,8 @@ class Daemon final : private StoreListener {
     size_t sessionless_percent = 0;
     size_t semaphore_percent = 0;
     bool short_leases = false;  // besides the longest
+    bool minimum_holds = false;
+    bool uses_roster = true;
   };
 
   Daemon(World* world, Servers* servers, Checker* checker, Options options);
@@ -65,6 +68,11 @@ class Daemon final : private StoreListener {
   void AbandonLocks();
   // Its sessions resume at `other`. This daemon does not notice, and times them out later.
   void MoveSessionsTo(Daemon& other);
+  // Releases its locks, and acquires no more.
+  void Drain();
+  void Undrain() { draining_ = false; }
+  // When the store last granted it a key or found one busy.
+  BootTime last_served() const { return last_served_; }
 
  private:
   struct Hold {
@@ -102,6 +110,9 @@ class Daemon final : private StoreListener {
   uint64_t last_id_ = 0;
   uint64_t losses_ = 0;
   bool owes_reclaimed_ = false;
+  bool needs_roster_ = false;  // to end the last grace period early
+  bool draining_ = false;
+  BootTime last_served_;
   BootTime abandoned_until_;
   BootTime grace_until_;
   std::optional<absl::Duration> exit_after_loss_;

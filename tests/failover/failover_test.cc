@@ -29,7 +29,7 @@ class Failover : public ::testing::Test {
   }
 
   // Runs `percent` of HOLDFAST_FAILOVER_SEEDS scenarios.
-  void Search(Topology topology, uint64_t percent) {
+  void Search(Topology topology, uint64_t percent, Faults faults = Faults::kAll) {
     const std::string name = ::testing::UnitTest::GetInstance()->current_test_info()->name();
     const uint64_t replay = Setting("HOLDFAST_FAILOVER_SEED", 0);
     const uint64_t first = replay != 0 ? replay : Setting("HOLDFAST_FAILOVER_FIRST_SEED", 1);
@@ -38,7 +38,7 @@ class Failover : public ::testing::Test {
     const char* const folder = Variable("HOLDFAST_FAILOVER_TRANSCRIPTS");
     for (uint64_t seed = first, failures = 0; seed < first + seeds && failures < 8; ++seed) {
       World world(seed, replay != 0 || folder != nullptr, &coverage_);
-      RunScenario(world, topology);
+      RunScenario(world, topology, faults);
       if (replay != 0) std::cout << world.transcript();
       if (folder != nullptr) {
         std::ofstream(absl::StrCat(folder, "/", name, "-", seed)) << world.transcript();
@@ -49,7 +49,8 @@ class Failover : public ::testing::Test {
                     << " build/bin/tests/failover --gtest_filter=*" << name;
     }
     if (HasFailure() || seeds < 50) return;
-    for (const char* event : {"reclaim", "end of grace", "early end of grace"}) {
+    for (const char* event :
+         {"reclaim", "end of grace", "early end of grace", "end by the roster"}) {
       EXPECT_GT(coverage_[event], 0) << event;
     }
     std::cout << seeds << " scenarios:";
@@ -62,6 +63,7 @@ class Failover : public ::testing::Test {
 };
 
 TEST_F(Failover, MovingAddress) { Search(Topology::kAddress, 100); }
+TEST_F(Failover, Restarts) { Search(Topology::kAddress, 100, Faults::kRestarts); }
 TEST_F(Failover, Sentinel) { Search(Topology::kSentinel, 100); }
 TEST_F(Failover, Cluster) { Search(Topology::kCluster, 25); }
 

@@ -15,14 +15,19 @@ namespace {
 
 // A cluster's grace periods end early only if its slots have been stable for this long.
 constexpr absl::Duration kClusterSettling = absl::Seconds(19);
+// For a reconnect, a heartbeat, and the next acquire of a daemon that is seldom used.
+constexpr absl::Duration kRecoverySlack = absl::Seconds(6);
 
 class Scenario {
  public:
-  Scenario(World* world, Topology topology)
+  Scenario(World* world, Topology topology, Faults faults)
       : world_(*world),
+        only_restarts_(faults == Faults::kRestarts),
         in_cluster_(topology == Topology::kCluster),
         has_sentinels_(topology == Topology::kSentinel),
-        replicas_(topology == Topology::kAddress && world_.Chance(10) ? 0 : 1 + world_.Below(2)),
+        replicas_(topology == Topology::kAddress && world_.Chance(only_restarts_ ? 100 : 10)
+                      ? 0
+                      : 1 + world_.Below(2)),
         servers_(world, topology, replicas_),
         checker_(world) {}
 
@@ -54,6 +59,9 @@ class Scenario {
   void CutOffNewDaemon();
   void Restart();
   void RestartBetweenJobs();
+  void RestartQuickly();
+  void RestartWithNewDaemon();
+  void RestartAfterExit();
   void Flush();
   void Evict();
   void DeleteRegistry();
@@ -64,6 +72,7 @@ class Scenario {
   void FlushScripts() { servers_.PrimaryOf(AnyShard()).scripts.clear(); }
   void MigrateSlot();
   void ReassignSlots();
+  void DrainAll();
   void StartDaemon();
   void StopDaemon();
   void StopDaemonInFailover();
@@ -74,17 +83,19 @@ class Scenario {
   void BreakConnections() { AnyDaemon().process().BreakConnections(world_.Millis(0, 8000)); }
 
   World& world_;
+  const bool only_restarts_;
   const bool in_cluster_;
   const bool has_sentinels_;
   const size_t replicas_;
   // Only a long lease is renewed on the fast path.
   const absl::Duration max_lease_ =
-      absl::Seconds(!in_cluster_ && world_.Chance(has_sentinels_ ? 10 : 20) ? 10 : 6);
+      absl::Seconds(!in_cluster_ && !only_restarts_ && world_.Chance(has_sentinels_ ? 10 : 20) ? 10 : 6);
   Servers servers_;
   Checker checker_;
   const size_t acked_replicas_ = replicas_ > 0 && world_.Chance(10) ? 1 : 0;
   const size_t sessionless_percent_ = world_.Chance(50) ? 30 : 0;
   const size_t semaphore_percent_ = world_.Chance(30) ? 100 : 20;
+  const bool minimum_holds_ = replicas_ == 0 && world_.Chance(40);  // a failover can lose one
   std::vector<std::unique_ptr<Daemon>> daemons_;
   std::set<size_t> removed_shards_;
   std::set<int> migrating_;
@@ -93,9 +104,9 @@ class Scenario {
 };
 
 void Scenario::Run() {
-  for (size_t i = 2 + world_.Below(2); i > 0; --i) StartDaemon();
+  for (size_t i = only_restarts_ && world_.Chance(15) ? 1 : 2 + world_.Below(2); i > 0; --i) StartDaemon();
   world_.Run(world_.Millis(2000, 6000));
-  if (world_.Chance(15)) StepClock();
+  if (!only_restarts_ && world_.Chance(15)) StepClock();
   if (max_lease_ == redis::kLeastKnownLease && has_sentinels_) {
     CutOffNewDaemon();  // with a shorter lease, its wait outlasts every promise
   } else if (max_lease_ == redis::kLeastKnownLease && world_.Chance(50)) {
@@ -104,7 +115,7 @@ void Scenario::Run() {
     world_.Run(max_lease_);
   }
   if (in_cluster_ && world_.Chance(60)) world_.Run(kClusterSettling);
-  for (size_t i = 2 + world_.Below(4); i > 0; --i) {
+  for (size_t i = only_restarts_ ? 1 + world_.Below(2) : 2 + world_.Below(4); i > 0; --i) {
     for (size_t shard = 0; shard < servers_.shards(); ++shard) {
       Server& primary = servers_.PrimaryOf(shard);
       if (world_.Chance(50)) primary.snapshot = primary.data;
@@ -116,8 +127,15 @@ void Scenario::Run() {
   Heal();
   // Otherwise a store that grants nothing would pass.
   const BootTime healed = world_.Now();
-  for (int i = 0; i < 30 && checker_.last_grant() < healed; ++i) world_.Run(absl::Seconds(1));
-  if (checker_.last_grant() < healed) world_.Fail("nothing is granted 30 s after the last fault");
+  const auto is_stuck = [&](const auto& daemon) {
+    return daemon->running() && daemon->last_served() < healed;
+  };
+  const auto has_recovered = [&] {
+    return checker_.last_grant() >= healed && std::ranges::none_of(daemons_, is_stuck);
+  };
+  while (world_.violation().empty() && !has_recovered() && world_.Now() < healed + max_lease_ + kRecoverySlack)
+    world_.Run(absl::Milliseconds(500));
+  if (!has_recovered()) world_.Fail("a daemon grants nothing after the last fault");
 }
 
 void Scenario::InjectFault() {
@@ -130,7 +148,11 @@ void Scenario::InjectFault() {
       {"failback", 6, &Scenario::Failback},
       {"cut zone", has_sentinels_ ? 16U : 0U, &Scenario::CutZone},
       {"restart", 3, &Scenario::Restart},
-      {"restart between jobs", 40 * (1 - replicated), &Scenario::RestartBetweenJobs},
+      {"restart at once", 2, &Scenario::RestartQuickly},
+      {"restart with a new daemon", only_restarts_ ? 30U : 5U, &Scenario::RestartWithNewDaemon},
+      {"restart after an exit", 4, &Scenario::RestartAfterExit},
+      {"restart between jobs", only_restarts_ ? 2 : 40 * (1 - replicated),
+       &Scenario::RestartBetweenJobs},
       {"flush", 1, &Scenario::Flush},
       {"eviction", 6, &Scenario::Evict},
       {"deleted registry", 5 * replicated, &Scenario::DeleteRegistry},
@@ -151,6 +173,10 @@ void Scenario::InjectFault() {
   };
   std::vector<const Fault*> weighted;
   for (const Fault& fault : faults) weighted.insert(weighted.end(), fault.weight, &fault);
+  if (only_restarts_)
+    std::erase_if(weighted, [](const Fault* fault) {
+      return !std::string_view(fault->name).starts_with("restart ");
+    });
   const Fault& fault = *world_.Pick(weighted);
   world_.Note("* fault: ", fault.name);
   world_.Count(fault.name);
@@ -295,6 +321,49 @@ void Scenario::RestartBetweenJobs() {
   Restart();
   world_.Run(world_.Millis(0, 10'000));
   StartDaemon();
+}
+
+void Scenario::RestartQuickly() {
+  Server& primary = servers_.PrimaryOf(AnyShard());
+  servers_.Kill(primary);
+  const Keyspace choices[] = {Keyspace(), primary.snapshot, primary.data};
+  servers_.Restart(primary, world_.Pick(choices));
+}
+
+// Some of the others have not heard of it, and sessions may have resumed there.
+void Scenario::RestartWithNewDaemon() {
+  Daemon& previous = AnyDaemon();
+  const absl::Duration life =
+      world_.Chance(70) ? world_.Millis(500, 2000) : max_lease_ + world_.Millis(0, 1500);
+  // A lock that is lost in a long cut rules out an early end.
+  if (life >= max_lease_) DrainAll();
+  const size_t cut_percent = world_.Chance(60) ? 100 : 60;
+  for (const auto& daemon : daemons_) {
+    if (daemon->running() && world_.Chance(cut_percent)) daemon->process().BreakConnections(life);
+  }
+  StartDaemon();
+  Daemon& added = *daemons_.back();
+  if (previous.running() && world_.Chance(50)) previous.MoveSessionsTo(added);
+  world_.Run(life);
+  added.Exit(/*cleanly=*/false);
+  RestartQuickly();
+  for (const auto& daemon : daemons_) daemon->Undrain();
+  world_.Run(world_.Millis(0, 4000));
+}
+
+void Scenario::DrainAll() {
+  for (const auto& daemon : daemons_) daemon->Drain();
+  world_.Run(absl::Milliseconds(200));
+}
+
+void Scenario::RestartAfterExit() {
+  StartDaemon();
+  Daemon& daemon = AnyDaemon();
+  if (world_.Chance(50)) daemon.Drain();
+  world_.Run(world_.Millis(100, 1500));
+  daemon.Exit(/*cleanly=*/true);
+  world_.Run(world_.Millis(0, 1000));
+  RestartQuickly();
 }
 
 void Scenario::Flush() {
@@ -453,7 +522,9 @@ void Scenario::StartDaemon() {
                                                .acquire_interval_ms = seldom ? 3000U : 200U,
                                                .sessionless_percent = sessionless_percent_,
                                                .semaphore_percent = semaphore_percent_,
-                                               .short_leases = has_sentinels_}));
+                                               .short_leases = has_sentinels_ || replicas_ == 0,
+                                               .minimum_holds = minimum_holds_,
+                                               .uses_roster = !world_.Chance(3)}));
 }
 
 void Scenario::StopDaemon() {
@@ -470,6 +541,8 @@ void Scenario::StopDaemonInFailover() {
 
 }  // namespace
 
-void RunScenario(World& world, Topology topology) { Scenario(&world, topology).Run(); }
+void RunScenario(World& world, Topology topology, Faults faults) {
+  Scenario(&world, topology, faults).Run();
+}
 
 }  // namespace holdfast::failover

@@ -9,7 +9,10 @@
 
 namespace holdfast::failover {
 
+// kRestarts: a lone server restarts once or twice, so that rosters often decide.
+enum class Faults { kAll, kRestarts };
+
 // The result is world.violation().
-void RunScenario(World& world, Topology topology);
+void RunScenario(World& world, Topology topology, Faults faults = Faults::kAll);
 
 }  // namespace holdfast::failover

@@ -170,6 +170,7 @@ MUTANTS = [
 # two holders. For Redis it is the seeded one of tests/failover. The others are arguments of the random search on real servers: most
 # of their cases are among those of `make torture`, and rare ones have their own steps.
 ADDRESS = ("failover", "*.MovingAddress")
+ROSTER = ("failover", "*.Restarts")
 SENTINEL = ("failover", "*.Sentinel")
 CLUSTER = ("failover", "*.Cluster")
 ANY_ORIGIN = ("grace_rule.lua", "if facts.origin == 'elsewhere' then", "if false then")
@@ -178,6 +179,17 @@ REMOVED_RULES = [
     ("ledger-renewal", ADDRESS, [("renew_batch.lua", "deadline, cells + 2", "deadline, cells")]),
     ("cautious-time", ADDRESS, [("state.lua", "cautious < now and cautious or now", "now")]),
     ("missing-registry", ADDRESS, [("registration.lua", "if keep(KEYS[DAEMONS], now, span) and", "if true or")]),
+    ("unconfirmed-member", ROSTER, [("roster.cc", "confirmed_ >= *needs_", "true")]),
+    ("one-keeper", ROSTER, [("roster.cc", "keepers >= 2", "keepers >= 1")]),
+    ("endless-seat", ROSTER, [("roster.cc", "now < lost_roster_.vouches_until", "BootTime() < lost_roster_.vouches_until")]),
+    ("older-roster", ROSTER, [("roster.cc", "report->number > lost_roster_.number", "false")]),
+    ("roster-ignored", ROSTER, [("roster.cc", "!reported.contains(name)", "false")]),
+    ("left-leases", ROSTER, [("recovery.cc", "std::max(duty_.leases().LastEnd(), recent_changes_.LastEnd())", "now")]),
+    ("old-sessionless", ROSTER, [("recovery.cc", "!opened.early && !duty_.may_report()", "!opened.early")]),
+    ("moved-hold-unextended", ROSTER, [("session_leases.cc", "end >= extend_until_", "true")]),
+    ("moved-hold-times-out", ROSTER, [("session_leases.cc", "now >= protected_until_", "true")]),
+    ("moved-hold-forgotten", ROSTER, [("roster_duty.cc", "leases_.all_extended()", "true")]),
+    ("lost-minimum-hold", ROSTER, [("roster_duty.cc", "now >= lost_minimum_", "true")]),
     ("unconfirmed-promise", SENTINEL, [("node_replies.cc", "if (server_clock_.confirmed() >= sent)", "if (true)")]),
     ("unconfirmed-expiry", SENTINEL, [("server_clock.h", "std::min(clock_.Now(), confirmed_)", "clock_.Now()")]),
     ("unconfirmed-replica-wait", SENTINEL, [

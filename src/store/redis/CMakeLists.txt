@@ -7,7 +7,7 @@ holdfast_library(holdfast_store_redis RECURSE EXCLUDE ${linker_sources}
 # What the daemon sends: all of scripts/calls/, and the files named here. The rest are modules.
 file(GLOB_RECURSE lua_sources CONFIGURE_DEPENDS scripts/*.lua)
 file(GLOB scripts RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}/scripts/calls scripts/calls/*.lua)
-list(APPEND scripts check_shard.lua end_grace.lua meet.lua open.lua open_slot.lua redisson.lua registry.lua)
+list(APPEND scripts await_roster.lua check_shard.lua end_grace.lua meet.lua open.lua open_slot.lua redisson.lua registry.lua)
 list(TRANSFORM scripts PREPEND ${CMAKE_BINARY_DIR}/generated/lua/)
 
 # The constants that scripts may use are the rows {"NAME", ...} of these files.

@@ -59,6 +59,8 @@ class ClusterNode final : public NodeState,
   void OnReadElsewhere(Result result) { responder_.Respond(kFeedRequestId, std::move(result)); }
 
   Connection& connection() { return connection_; }
+  Subscriber& subscriber() { return node_.subscriber(); }
+  BootTime confirmed() { return node_.server_clock().confirmed(); }
   WatchFeed& feed() { return node_.feed(); }
   // Whether any daemon watches, according to this server.
   bool watched() const { return watched_; }

@@ -139,7 +139,8 @@ class ClusterRecovery {
     history_.NoteAnswer(slot);
   }
   void NoteHoldWithoutMarker(int slot) { history_.NoteHoldWithoutMarker(slot); }
-  void NoteToken(int64_t token) { token_ = std::max(token_, token); }
+  // Returns the greatest so far.
+  int64_t NoteToken(int64_t token) { return token_ = std::max(token_, token); }
 
   // ---- Shards
   // After a node or a route has changed: points each shard at its primary, or away from one that is

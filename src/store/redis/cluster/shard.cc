@@ -12,6 +12,7 @@ bool Shard::SetSlots(std::string digest, std::optional<BootTime> previous_map, B
   // What is granted until then expires before check_shard.lua trusts the registry again.
   if (previous_map.has_value()) {
     resharded_until_ = *previous_map + max_lease_ + PauseAfter(max_lease_);
+    recovery.duty().Distrust(now);
   }
   DropProof();
   return true;
@@ -27,6 +28,7 @@ void Shard::Distrust(BootTime now) {
   DropProof();
   distrusted_ = true;
   distrusted_at_ = now;
+  recovery.duty().Distrust(now);
 }
 
 std::optional<Shard::Check> Shard::NextCheck() {

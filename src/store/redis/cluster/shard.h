@@ -25,10 +25,10 @@ struct NodeState;
 class Shard {
  public:
   // As for Recovery.
-  Shard(absl::Duration max_lease, bool no_grace, uint64_t instance, uint64_t* last_repeat_id)
-      : recovery(max_lease, no_grace, instance, last_repeat_id),
-        max_lease_(max_lease),
-        trusted_(no_grace) {}
+  Shard(const Recovery::Settings& settings, uint64_t* last_repeat_id)
+      : recovery(settings, last_repeat_id),
+        max_lease_(settings.max_lease),
+        trusted_(settings.no_grace) {}
 
   Recovery recovery;
   NodeState* primary = nullptr;  // according to the last slot map

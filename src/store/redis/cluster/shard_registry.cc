@@ -19,7 +19,8 @@ constexpr char kNoPrimary[] = "the shard has no primary";
 ShardRegistry::ShardRegistry(const RedisStoreOptions& options, const RedisUrl& url, int anchor,
                              bool no_grace, uint64_t* last_repeat_id, uv_loop_t* loop,
                              ClusterStore* cluster)
-    : Shard(options.max_lease, no_grace, options.random(), last_repeat_id),
+    : Shard({options.max_lease, no_grace, options.uses_roster, options.daemon_id, options.random()},
+            last_repeat_id),
       cluster_(*cluster),
       clock_(*options.clock),
       log_(LogOf(options, url)),
@@ -29,7 +30,8 @@ ShardRegistry::ShardRegistry(const RedisStoreOptions& options, const RedisUrl& u
       handshake_(&connection_, &scripts_, ScriptSet::Scope::kRegistry, log_),
       server_clock_(clock_, options.max_lease, log_),
       pipeline_(&connection_, &scripts_, layout_, clock_, this),
-      driver_({recovery, connection_, handshake_, layout_, scripts_, server_clock_, clock_, log_},
+      driver_({recovery, connection_, handshake_, layout_, scripts_, server_clock_, clock_, log_,
+               [this](int64_t token) { return cluster_.recovery().NoteToken(token); }},
               loop, [this](Recovery::Effect& effect) { Apply(effect); }),
       check_timer_(loop, [this] { CheckNow(); }),
       admission_timer_(loop, [this] { OnAdmissionTimer(); }) {}
@@ -77,6 +79,7 @@ void ShardRegistry::Reidentify() {
 }
 
 void ShardRegistry::OpenMarker(const std::function<void()>& done) {
+  CopyConfirmation();
   driver_.Open({}, [this, done](const redisReply& reply) {
     if (IsError(&reply)) OnError(reply);
     done();
@@ -111,6 +114,8 @@ void ShardRegistry::Apply(Recovery::Effect& effect) {
     if (!MayWriteEntry(clock_.Now())) return;
     pipeline_.Send(std::make_unique<Command>(Script::kRegistry));
     CheckNow();
+  } else if (std::holds_alternative<Recovery::ListenAsKeeper>(effect)) {
+    ListenAsKeeper();
   } else if (const auto* ready = std::get_if<Recovery::Ready>(&effect)) {
     connection_.Healthy();
     if (ready->lost_data) {
@@ -127,8 +132,27 @@ void ShardRegistry::Apply(Recovery::Effect& effect) {
   }
 }
 
+void ShardRegistry::CopyConfirmation() {
+  if (!routed()) return;
+  server_clock_.set_confirmed(ClusterNode::Of(*primary).confirmed());
+  recovery.duty().set_confirmed(server_clock_.confirmed());
+}
+
+void ShardRegistry::ListenAsKeeper() {
+  if (!routed()) return;
+  // The subscription can outlast this shard.
+  const auto on_call = [&cluster = cluster_, &clock = clock_](absl::string_view keeper) {
+    for (const auto& [anchor, shard] : cluster.topology().shards) {
+      Of(*shard).driver_.Apply(shard->recovery.OnCalled(keeper, clock.Now()));
+    }
+  };
+  if (!ClusterNode::Of(*primary).subscriber().Listen(layout_.state_key(), on_call))
+    recovery.duty().OnDeaf();
+}
+
 Pipeline::Verdict ShardRegistry::OnResponse(std::unique_ptr<Command> command,
                                             const redisReply& reply) {
+  CopyConfirmation();
   if (!IsError(&reply)) return driver_.OnEntryWritten(reply, command->sent);
   recovery.OnEntryRefused(TextOf(&reply));
   OnError(reply);
@@ -144,6 +168,7 @@ std::optional<Result> ShardRegistry::Refusal(const StoreRequest& request) {
   if (!Recovery::MayRefuse(request)) return std::nullopt;
   const BootTime now = clock_.Now();
   std::optional<Result> refusal = recovery.Refusal(request, now);
+  if (std::holds_alternative<ReleaseOp>(request.op)) return refusal;
   if (!refusal.has_value() || !GrantsNeedEntry(now)) return std::nullopt;
   if (!recovery.ready()) {
     return StoreFailure{
@@ -198,6 +223,7 @@ void ShardRegistry::Send(const Check& check) {
 void ShardRegistry::OnCheckReply(const Check& check, BootTime sent, const redisReply& reply) {
   if (HasCells(reply, shard_row::kShape)) {
     server_clock_.Observe(reply.element[shard_row::kNow]->integer, sent);
+    cluster_.recovery().NoteToken(reply.element[shard_row::kToken]->integer);
     if (OnChecked(check, reply.element[shard_row::kComplete]->integer != 0, sent)) {
       cluster_.Apply(cluster_.recovery().OnShardComplete(*this, clock_.Now()));
     }

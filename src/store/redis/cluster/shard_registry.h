@@ -49,6 +49,9 @@ class ShardRegistry final : public Shard, private Connection::Owner, private Pip
   void Apply(Recovery::Effect& effect);
   void OpenMarker(const std::function<void()>& done);
   void CheckNow();
+  // No seat expires on a primary that may have been replaced.
+  void CopyConfirmation();
+  void ListenAsKeeper();
   void OnCheckReply(const Check& check, BootTime sent, const redisReply& reply);
   void OnError(const redisReply& reply);
   // After a refused request, polls until the shard admits acquires again, so that the waiters are

@@ -6,8 +6,6 @@
 namespace holdfast::redis {
 namespace {
 
-// Replicas are only a moment behind. Nothing changes while there is no primary, so the length of a
-// failover does not matter.
 constexpr absl::Duration kRecent = absl::Seconds(20);
 constexpr size_t kMostEnds = 20'000;
 constexpr size_t kMostUndos = 1'000;
@@ -71,8 +69,10 @@ void RecentChanges::NoteLease(Lease lease) {
 void RecentChanges::Prune(BootTime newest) {
   absl::erase_if(leases_, [&](const auto& item) {
     const Lease& lease = item.second;
-    const bool old = lease.end < newest || lease.changed + kRecent < newest;
-    if (!old && leases_.size() <= kMostLeases) return false;
+    if (lease.end < newest) return true;
+    // Replicas are only a moment behind, so the oldest changes go first.
+    const size_t room = lease.changed + kRecent < newest ? kMostLeases / 2 : kMostLeases;
+    if (leases_.size() <= room) return false;
     dropped_ = std::max(dropped_, lease.changed);
     dropped_until_ = std::max(dropped_until_, lease.end);
     return true;
@@ -104,8 +104,13 @@ RecentChanges::ToRepeat RecentChanges::Take(BootTime since, BootTime now) {
     out.changes.push_back({std::move(renewal), lease.end});
   }
   ends_.clear();
-  leases_.clear();
   return out;
+}
+
+BootTime RecentChanges::LastEnd() const {
+  BootTime last = dropped_until_;
+  for (const auto& [id, lease] : leases_) last = std::max(last, lease.end);
+  return last;
 }
 
 }  // namespace holdfast::redis

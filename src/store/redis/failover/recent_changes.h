@@ -42,8 +42,11 @@ class RecentChanges {
     // repeated.
     BootTime others_until;
   };
-  // Removes all changes, and returns those since `since`. The new primary has the earlier ones.
+  // Returns the changes since `since`. The new primary has the earlier ones. Sessionless locks stay
+  // in memory, for the next loss.
   ToRepeat Take(BootTime since, BootTime now);
+  // When the last sessionless lock ends.
+  BootTime LastEnd() const;
 
  private:
   // A sessionless lock.

@@ -37,6 +37,9 @@ class ReclaimProgress {
   // restored a hold that it granted, without knowing of its release.
   std::vector<StoreRequest> TakeReleases();
 
+  // For a repeat whose result does not matter here.
+  uint64_t NewId() { return ++last_id_; }
+
   // When the last lease ends that could not be restored; nullopt while work remains.
   std::optional<BootTime> CompleteAt() const;
 

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "src/base/durations.h"
@@ -26,6 +27,14 @@ constexpr char kRaisedMaxLease[] =
 constexpr char kMissingReplica[] =
     "a replica that could be promoted does not know this daemon yet; the wait ends sooner only if "
     "that replica or a daemon that ran before responds";
+
+constexpr char kUnconfirmed[] = "this daemon is new, and no other daemon has confirmed it yet";
+
+std::string InstanceName(const Recovery::Settings& settings) {
+  std::string daemon = settings.daemon_id;
+  std::erase_if(daemon, [](char c) { return !absl::ascii_isgraph(static_cast<unsigned char>(c)); });
+  return absl::StrFormat("%s/%016x:%d", daemon, settings.instance, Millis(settings.max_lease));
+}
 
 bool IsSessionless(const StoreRequest& request) {
   return std::visit(
@@ -50,15 +59,13 @@ std::optional<std::string> MaxLeaseWarning(absl::Duration own, absl::Duration gr
       "; grace periods follow the greater value. Use the same value on all daemons");
 }
 
-Recovery::Recovery(absl::Duration max_lease, bool no_grace, uint64_t instance,
-                   uint64_t* last_repeat_id)
-    : max_lease_(max_lease),
-      instance_(
-          absl::StrFormat("%016x:%d", instance,
-                          absl::ToInt64Milliseconds(absl::Ceil(max_lease, absl::Milliseconds(1))))),
-      no_grace_(no_grace),
-      standing_(max_lease),
-      recent_changes_(max_lease),
+Recovery::Recovery(const Settings& settings, uint64_t* last_repeat_id)
+    : max_lease_(settings.max_lease),
+      instance_(InstanceName(settings)),
+      no_grace_(settings.no_grace),
+      standing_(max_lease_),
+      duty_(max_lease_, settings.uses_roster),
+      recent_changes_(max_lease_),
       reclaim_(last_repeat_id) {}
 
 Recovery::Effects Recovery::OnTimer(Timer timer, BootTime now) {
@@ -102,11 +109,18 @@ Recovery::Effects Recovery::OnOpened(Opened opened, BootTime now) {
   opened.entry.new_opening = last_marker != opened.marker;
   const bool lost_data = opened.entry.new_opening && !last_marker.empty();
   repl_id_ = opened.repl_id;
+  if (opened.entry.new_opening) {
+    duty_.OnNewMarker(opened.marker, opened.roster,
+                      opened.early ? absl::ZeroDuration() : opened.grace, now);
+  }
+  duty_.OnEntryWritten(opened.roster, opened.entry.resets, opened.sent, now);
   UpdateEntry(opened.entry, opened.early, opened.sent, now);
-  if (ready_ || lost_data || !standing_.waits_for_replicas()) {
+  if (!duty_.is_member()) effects_.emplace_back(AwaitRoster{});
+  if (ready_ || lost_data || (!standing_.waits_for_replicas() && duty_.is_member())) {
     BecomeReady(opened, lost_data, now);
   } else {
-    // The replicas usually have the entry in a moment. Waiting avoids reporting a grace period.
+    // Replicas and keepers usually have the entry in a moment. Waiting avoids reporting a grace
+    // period.
     awaiting_replicas_ = std::move(opened);
     effects_.emplace_back(SetTimer{Timer::kReplicaWait, kReplicaWait});
   }
@@ -115,17 +129,19 @@ Recovery::Effects Recovery::OnOpened(Opened opened, BootTime now) {
 
 void Recovery::BecomeReady(const Opened& opened, bool lost_data, BootTime now) {
   const bool changed = marker_ != opened.marker || opened.grace > absl::ZeroDuration();
-  marker_ = opened.marker;
+  const bool is_first = std::exchange(marker_, opened.marker).empty();
   ready_ = true;
   effects_.emplace_back(Ready{changed, lost_data, opened.grace, opened.why});
   if (lost_data) {
     recent_changes_.set_restoring(true);
-    RecentChanges::ToRepeat recent =
-        recent_changes_.Take(opened.sent - opened.age - kClockSkew, now);
+    RecentChanges::ToRepeat recent = recent_changes_.Take(
+        opened.early ? opened.sent - opened.age - kClockSkew : BootTime(), now);
     effects_.emplace_back(DataLost{opened.why});
     // A full grace period outlasts whatever the recent changes would restore.
-    effects_.emplace_back(
-        Repeat{reclaim_.Begin(opened.early ? std::move(recent) : RecentChanges::ToRepeat())});
+    if (!opened.early && !duty_.may_report()) recent = {};
+    effects_.emplace_back(Repeat{reclaim_.Begin(std::move(recent))});
+  } else if (is_first) {
+    reclaimed_marker_ = marker_;
   }
   UpdateGrace(opened.grace, opened.why, now);
 }
@@ -146,15 +162,26 @@ Recovery::Effects Recovery::OnDisconnected() {
 RegistryCall Recovery::Entry(BootTime now) const {
   // A daemon that signs off makes the next reset, whatever its number is.
   const int64_t reset = signs_off_for_.has_value() ? 1 : reset_;
+  const bool reclaimed = marker_ == reclaimed_marker_ && now >= unrestored_until_;
   return {.instance = instance_,
-          .reclaimed = marker_ == reclaimed_marker_ && now >= unrestored_until_,
+          .reclaimed = reclaimed,
           .leaves = signs_off_for_,
-          .reset = standing_.Counts(now) ? reset : 0,
-          .wants_reset = standing_.WantedReset(now)};
+          .reset = AdmitsAcquires(now) ? reset : 0,
+          .wants_reset = standing_.WantedReset(now),
+          .roster = duty_.Next(standing_.Counts(now), reclaimed, now),
+          .minimum_hold = duty_.UndeclaredFor(now)};
 }
 
-Recovery::Effects Recovery::OnEntryWritten(const Standing::Entry& entry, absl::Duration grace,
-                                           bool early, BootTime sent, BootTime now) {
+Recovery::Effects Recovery::OnEntryWritten(const Standing::Entry& entry, RosterDuty::Status roster,
+                                           absl::Duration grace, bool early, BootTime sent,
+                                           BootTime now) {
+  if (roster.response.keeps) effects_.emplace_back(ListenAsKeeper{});
+  if (std::optional<std::string> why = duty_.ExplainPause(roster, unrestored_until_, now)) {
+    effects_.emplace_back(Warn{*std::move(why)});
+  }
+  if (!roster.response.in_grace) duty_.OnDeclared(sent, now);
+  duty_.OnEntryWritten(std::move(roster), entry.resets, sent, now);
+  SendExtensions();
   UpdateEntry(entry, early && grace > absl::ZeroDuration(), sent, now);
   UpdateGrace(grace,
               grace > absl::ZeroDuration() ? kUnreclaimed : "every daemon has reclaimed its locks",
@@ -173,7 +200,7 @@ void Recovery::UpdateEntry(const Standing::Entry& entry, bool early, BootTime se
   effects_.emplace_back(ExpectReplicationId{has_replicas_ ? repl_id_ : ""});
 
   if (entry.new_opening) reset_ = 0;
-  if (entry.new_opening || !standing_.Counts(sent)) admitted_ = false;
+  if (entry.new_opening || !AdmitsAcquires(sent)) admitted_ = false;
   standing_.OnWritten(entry, sent);
   if (!std::exchange(heartbeat_runs_, true)) {
     effects_.emplace_back(SetTimer{Timer::kHeartbeat, sent + HeartbeatInterval() - now});
@@ -182,10 +209,12 @@ void Recovery::UpdateEntry(const Standing::Entry& entry, bool early, BootTime se
     next_write_ = std::min(next_write_, sent + (early ? kUrgentInterval : kResetPollInterval));
   }
   // Only a daemon that every listed replica knows may reset the list for another.
-  if (entry.reset_wanted > std::max(entry.resets, reset_) && standing_.Counts(now)) {
+  if (entry.reset_wanted > std::max(entry.resets, reset_) && AdmitsAcquires(now)) {
     reset_ = entry.reset_wanted;
+    duty_.OnReset(reset_);
     next_write_ = now;
   }
+  next_write_ = std::min(next_write_, duty_.NextWrite(now));
   if (standing_.waits_for_replicas()) effects_.emplace_back(ReadReplicas{});
   ScheduleRegistration(now);
 }
@@ -200,8 +229,24 @@ Recovery::Effects Recovery::OnReplicas(const ServerInfo& server, BootTime now) {
   return TakeEffects();
 }
 
+Recovery::Effects Recovery::OnRosterRead(RosterDuty::Status roster, BootTime sent, BootTime now) {
+  if (duty_.is_member()) return {};
+  duty_.OnRead(std::move(roster), sent, now);
+  if (duty_.is_member()) ScheduleRegistration(now);
+  return TakeEffects();
+}
+
+Recovery::Effects Recovery::OnCalled(absl::string_view keeper, BootTime now) {
+  if (keeper != instance_ || !ready_) return {};
+  duty_.OnCalled();
+  next_write_ = now;
+  ScheduleRegistration(now);
+  return TakeEffects();
+}
+
 void Recovery::OnRegistrationTimer(BootTime now) {
   standing_.Settle(now);
+  if (!duty_.is_member() && heartbeat_runs_) effects_.emplace_back(AwaitRoster{});
   if (now >= next_write_) {
     next_write_ = BootTime::Infinite();
     if (ready_) effects_.emplace_back(WriteEntry{});
@@ -212,10 +257,13 @@ void Recovery::OnRegistrationTimer(BootTime now) {
 }
 
 void Recovery::ScheduleRegistration(BootTime now) {
-  const bool admits = standing_.Counts(now);
-  if (admits && !std::exchange(admitted_, true)) OnAdmitted(now);
-  BootTime next = next_write_;
-  if (!admits) next = std::min(next, now + std::min(kUrgentInterval, standing_.Remaining(now)));
+  if (AdmitsAcquires(now) && !std::exchange(admitted_, true)) {
+    OnAdmitted(now);
+    if (duty_.wants_seat()) next_write_ = now;
+  }
+  BootTime next = std::min(next_write_, duty_.NextRead(now));
+  if (!standing_.Counts(now))
+    next = std::min(next, now + std::min(kUrgentInterval, standing_.Remaining(now)));
   SetTimer timer{Timer::kRegistration, std::nullopt};
   if (!next.is_infinite()) timer.after = std::max(next - now, absl::Milliseconds(1));
   effects_.emplace_back(timer);
@@ -232,7 +280,11 @@ void Recovery::OnAdmitted(BootTime now) {
 
 Recovery::Effects Recovery::SignOff(BootTime now) {
   if (ready_) {
-    signs_off_for_ = std::max(held_until_ - now, absl::ZeroDuration());
+    // In a grace period, the others wait this long. Otherwise rosters list it for this long.
+    const BootTime until = server_grace_until_ > now
+                               ? held_until_
+                               : std::max(duty_.leases().LastEnd(), recent_changes_.LastEnd());
+    signs_off_for_ = std::max(until - now, absl::ZeroDuration());
     effects_.emplace_back(WriteEntry{});
   }
   return TakeEffects();
@@ -241,8 +293,20 @@ Recovery::Effects Recovery::SignOff(BootTime now) {
 // ---- Requests
 
 std::optional<Result> Recovery::Refusal(const StoreRequest& request, BootTime now) const {
-  if (standing_.Counts(now)) return std::nullopt;
-  if (const auto* const acquire = std::get_if<AcquireOp>(&request.op)) {
+  if (const auto* const release = std::get_if<ReleaseOp>(&request.op)) {
+    const absl::Duration kept_for = duty_.leases().ProtectedFor(*release, now);
+    if (kept_for <= absl::ZeroDuration()) return std::nullopt;
+    return Released{.kept_for = kept_for};
+  }
+  if (AdmitsAcquires(now)) return std::nullopt;
+  const auto* const acquire = std::get_if<AcquireOp>(&request.op);
+  // A member stands in for the holds of sessions only (session_leases.h).
+  if (!duty_.is_member() &&
+      (IsSessionless(request) || (acquire != nullptr && !acquire->passes_grace()))) {
+    if (acquire == nullptr) return StoreFailure{StoreFailureKind::kRefused, false, kUnconfirmed};
+    return InGrace{std::max(duty_.Remaining(now), standing_.Remaining(now))};
+  }
+  if (acquire != nullptr) {
     const bool too_long = !acquire->replays() && standing_.IsTooLong(acquire->lease, now);
     if (acquire->passes_grace() && !too_long) return std::nullopt;
     if (!entry_error_.empty()) return redis::Refusal(entry_error_, /*maybe_applied=*/false);
@@ -264,15 +328,18 @@ void Recovery::NoteChange(const StoreRequest& request, BootTime sent, const Resu
   } else if (const auto* renewed = std::get_if<Renewed>(&result)) {
     held_until_ = std::max(held_until_, sent + renewed->lease_remaining);
   }
+  duty_.NoteChange(request, result, sent);
   // A replica can attach, fall behind and be promoted before the next heartbeat shows it. Only a
   // missed sessionless lease would then be unsafe.
-  if (has_replicas_ || IsSessionless(request)) recent_changes_.Note(request, result, sent);
+  if (has_replicas_ || duty_.wants_seat() || IsSessionless(request))
+    recent_changes_.Note(request, result, sent);
 }
 
 // ---- Reclaiming
 
 Recovery::Effects Recovery::OnReclaimed(bool current, absl::Duration unclaimed_for, BootTime now) {
   if (current) recent_changes_.set_restoring(false);
+  SendExtensions();
   reclaim_.OnEngineDone(current, now + unclaimed_for);
   ReportReclaimed(now);
   return TakeEffects();
@@ -281,6 +348,13 @@ Recovery::Effects Recovery::OnReclaimed(bool current, absl::Duration unclaimed_f
 Recovery::Effects Recovery::OnRepeated(uint64_t id, const Result& result, BootTime now) {
   if (reclaim_.OnRepeated(id, result)) ReportReclaimed(now);
   return TakeEffects();
+}
+
+void Recovery::SendExtensions() {
+  Repeat repeat;
+  for (RenewOp& op : duty_.TakeExtensions())
+    repeat.requests.push_back({reclaim_.NewId(), std::move(op)});
+  if (!repeat.requests.empty()) effects_.emplace_back(std::move(repeat));
 }
 
 void Recovery::ReportReclaimed(BootTime now) {
@@ -311,7 +385,7 @@ void Recovery::UpdateGrace(absl::Duration remaining, const std::string& why, Boo
 // To the engine, this daemon's wait for the replicas is a grace period too.
 void Recovery::ReportGrace(const std::string& why, BootTime now) {
   const absl::Duration of_server = server_grace_until_ - now;
-  const absl::Duration of_daemon = standing_.Remaining(now);
+  const absl::Duration of_daemon = std::max(standing_.Remaining(now), duty_.Remaining(now));
   const absl::Duration remaining = std::max(of_server, of_daemon);
   const bool reported = reported_grace_until_ != BootTime();
   if (remaining <= absl::ZeroDuration()) {
@@ -326,7 +400,9 @@ void Recovery::ReportGrace(const std::string& why, BootTime now) {
   if (reported && absl::AbsDuration(until - reported_grace_until_) < kGraceTolerance) return;
   reported_grace_until_ = until;
   effects_.emplace_back(SetTimer{Timer::kGrace, remaining});
-  const char* const own = standing_.IsAnnouncing(now) ? kRaisedMaxLease : kMissingReplica;
+  const char* const own = !duty_.is_member()            ? kUnconfirmed
+                          : standing_.IsAnnouncing(now) ? kRaisedMaxLease
+                                                        : kMissingReplica;
   effects_.emplace_back(GraceChanged{remaining, of_daemon > of_server ? own : why});
 }
 

@@ -12,7 +12,7 @@
 //  * The replica list names the replicas that were seen recently, and so could be promoted. A reset
 //    of the list drops those that are missing.
 //
-// This class does three things:
+// This class does four things:
 //
 //  * It compares the data's marker with the last one, and has the daemon's locks reclaimed if they
 //    differ. The scripts decide the grace period from the facts that it supplies.
@@ -20,6 +20,8 @@
 //    be promoted has that entry (Standing).
 //  * It reports "reclaimed" only when all that a client may rely on is in the data again or has
 //    expired (ReclaimProgress). The grace period can end early once every daemon has.
+//  * If the server cannot prove that its registry is complete, the daemons' roster may
+//  (RosterDuty).
 //
 // It is a pure state machine: each event takes the time and returns effects. RecoveryDriver
 // connects it to a server.
@@ -34,6 +36,7 @@
 #include "src/base/clock.h"
 #include "src/store/redis/failover/recent_changes.h"
 #include "src/store/redis/failover/reclaim_progress.h"
+#include "src/store/redis/failover/roster_duty.h"
 #include "src/store/redis/failover/standing.h"
 #include "src/store/redis/protocol/codec.h"
 
@@ -63,6 +66,10 @@ class Recovery {
   };
   // Read the replicas' offsets with INFO, and pass the result to OnReplicas().
   struct ReadReplicas {};
+  // Send await_roster.lua, and pass the result to OnRosterRead().
+  struct AwaitRoster {};
+  // Subscribe to the channel that is named like the state, and pass its messages to OnCalled().
+  struct ListenAsKeeper {};
   struct Warn {
     std::string text;
   };
@@ -93,19 +100,25 @@ class Recovery {
     absl::Duration remaining;  // 0: it is over
     std::string why;
   };
-  using Effect = std::variant<SetTimer, ReadReplicas, Warn, WriteEntry, ExpectReplicationId, Ready,
-                              DataLost, Repeat, GraceChanged>;
+  using Effect = std::variant<SetTimer, ReadReplicas, AwaitRoster, ListenAsKeeper, Warn, WriteEntry,
+                              ExpectReplicationId, Ready, DataLost, Repeat, GraceChanged>;
   using Effects = std::vector<Effect>;
 
-  // `instance` is a random id of this daemon. `no_grace`: the operator vouches that no lock is in
-  // use; it applies to the first OnOpened() only. `last_repeat_id` starts at kFirstRepeatId, and is
-  // shared by all machines whose repeats take the same path.
-  Recovery(absl::Duration max_lease, bool no_grace, uint64_t instance, uint64_t* last_repeat_id);
+  struct Settings {
+    absl::Duration max_lease;
+    bool no_grace;  // the operator vouches that no lock is in use; for the first OnOpened() only
+    bool uses_roster;
+    std::string daemon_id;
+    uint64_t instance;  // random
+  };
+  // `last_repeat_id` starts at kFirstRepeatId, and is shared by all machines whose repeats take the
+  // same path.
+  Recovery(const Settings& settings, uint64_t* last_repeat_id);
 
   // ---- Opening the marker (open.lua), after each handshake
   // What this daemon knows that the server may not.
   struct Facts {
-    std::string instance;  // its name in the registry: a random id, a colon, its max lease in ms
+    std::string instance;  // its name in the registry: "DAEMON_ID/RANDOM:MAX_LEASE_MS"
     bool no_grace;
     std::string last_marker;     // empty: it has never opened one
     absl::Duration since_write;  // since it last wrote its registry entry
@@ -125,6 +138,7 @@ class Recovery {
     absl::Duration age;    // writes that are older than this are in the data
     std::string repl_id;
     Standing::Entry entry;  // the result of writing this daemon's registry entry
+    RosterDuty::Status roster;
     BootTime sent;
   };
   [[nodiscard]] Effects OnOpened(Opened opened, BootTime now);
@@ -133,14 +147,21 @@ class Recovery {
   // ---- The registry (registry.lua)
   RegistryCall Entry(BootTime now) const;
   // `early`: the grace period may end early.
-  [[nodiscard]] Effects OnEntryWritten(const Standing::Entry& entry, absl::Duration grace,
-                                       bool early, BootTime sent, BootTime now);
+  [[nodiscard]] Effects OnEntryWritten(const Standing::Entry& entry, RosterDuty::Status roster,
+                                       absl::Duration grace, bool early, BootTime sent,
+                                       BootTime now);
   // The server has refused the entry with this error.
   void OnEntryRefused(absl::string_view error) { entry_error_ = std::string(error); }
   [[nodiscard]] Effects OnReplicas(const ServerInfo& server, BootTime now);
   // Marks this daemon's entry as stopped, so that no failover waits for it. No result may be
   // delivered to the engine after this.
   [[nodiscard]] Effects SignOff(BootTime now);
+
+  // ---- The roster
+  [[nodiscard]] Effects OnRosterRead(RosterDuty::Status roster, BootTime sent, BootTime now);
+  // A daemon asks the keeper of this name for a new roster.
+  [[nodiscard]] Effects OnCalled(absl::string_view keeper, BootTime now);
+  RosterDuty& duty() { return duty_; }
 
   // ---- Reclaiming, and the grace period
   // The engine has finished reclaiming. `current`: it had received the last DataLost by then. Holds
@@ -152,24 +173,30 @@ class Recovery {
   [[nodiscard]] Effects OnTimer(Timer timer, BootTime now);
 
   // As in ServerClock.
-  void set_confirmed(BootTime confirmed) { standing_.set_confirmed(confirmed); }
+  void set_confirmed(BootTime confirmed) {
+    standing_.set_confirmed(confirmed);
+    duty_.set_confirmed(confirmed);
+  }
 
   // ---- Requests
   // Whether Refusal() must be asked about this request.
   static bool MayRefuse(const StoreRequest& request) {
+    if (const auto* release = std::get_if<ReleaseOp>(&request.op)) return release->timed_out;
     return std::holds_alternative<AcquireOp>(request.op) ||
            std::holds_alternative<RenewOp>(request.op);
   }
-  // Returns the response to an acquire or renewal that must not be sent now; otherwise nullopt. The
-  // cause is that a replica that could be promoted may lack this daemon's entry, or that another
-  // daemon has not read its greater --max-lease yet.
+  // Returns the response to a request that must not be sent now; otherwise nullopt. The cause is
+  // that a roster, or a replica that could be promoted, may lack this daemon's entry, or that
+  // another daemon has not read its greater --max-lease yet.
   std::optional<Result> Refusal(const StoreRequest& request, BootTime now) const;
-  bool AdmitsAcquires(BootTime now) const { return standing_.Counts(now); }
+  bool AdmitsAcquires(BootTime now) const { return standing_.Counts(now) && duty_.is_member(); }
   // The server has carried out a request that was sent at `sent`.
   void NoteChange(const StoreRequest& request, BootTime sent, const Result& result);
 
   // The marker that every writing script call must carry.
   const std::string& marker() const { return marker_; }
+  // The same, but from OnOpened() on.
+  const std::string& opened_marker() const { return opened_marker_; }
   // From Ready until the connection ends.
   bool ready() const { return ready_; }
 
@@ -179,6 +206,7 @@ class Recovery {
   void OnRegistrationTimer(BootTime now);
   void ScheduleRegistration(BootTime now);
   void OnAdmitted(BootTime now);
+  void SendExtensions();
   absl::Duration HeartbeatInterval() const;
   void ReportReclaimed(BootTime now);
   void UpdateGrace(absl::Duration remaining, const std::string& why, BootTime now);
@@ -201,6 +229,7 @@ class Recovery {
 
   // The registry entry.
   Standing standing_;
+  RosterDuty duty_;
   BootTime written_at_;
   std::string entry_error_;                     // of the last write, if it was refused
   BootTime next_write_ = BootTime::Infinite();  // besides the heartbeats

@@ -43,6 +43,7 @@ void RecoveryDriver::ApplyOne(Recovery::Effect& effect) {
     return parts_.log(LogLevel::kWarn, warn->text);
   }
   if (std::holds_alternative<Recovery::ReadReplicas>(effect)) return ReadReplicas();
+  if (std::holds_alternative<Recovery::AwaitRoster>(effect)) return AwaitRoster();
   apply_(effect);
 }
 
@@ -109,7 +110,8 @@ void RecoveryDriver::OnOpened(const redisReply& reply, BootTime sent) {
         "the data under ", parts_.layout.state_key(), " has format ", TextOf(reply.element[kWhy]),
         ", which is too new for this daemon; upgrade holdfastd"));
   }
-  if (number(kCodeCell) != answer::kDone) {
+  if (number(kCodeCell) != answer::kDone ||
+      !HasCells(*reply.element[kRoster], roster_row::kShape)) {
     return parts_.connection.Break(
         absl::StrCat("unexpected response to the opening script: ", number(kCodeCell)));
   }
@@ -129,6 +131,7 @@ void RecoveryDriver::OnOpened(const redisReply& reply, BootTime sent) {
                                             .known_lease = absl::Milliseconds(number(kKnownLease)),
                                             .connected = number(kConnected),
                                             .resets = number(kResets)},
+                                  .roster = ReadRoster(*reply.element[kRoster], number(kGrace) > 0),
                                   .sent = sent},
                                  parts_.clock.Now()));
 }
@@ -138,8 +141,10 @@ void RecoveryDriver::EncodeEntry(absl::string_view head, absl::string_view scrip
   out->Begin(2 + kRegistryArgs);
   out->Arg(head);
   out->Arg(script);
-  EncodeRegistry(parts_.recovery.marker(), parts_.recovery.Entry(parts_.clock.Now()),
-                 parts_.server_clock.Cautious(), parts_.layout, out);
+  RegistryCall call = parts_.recovery.Entry(parts_.clock.Now());
+  call.token = parts_.note_token(0);
+  EncodeRegistry(parts_.recovery.marker(), call, parts_.server_clock.Cautious(), parts_.layout,
+                 out);
 }
 
 Pipeline::Verdict RecoveryDriver::OnEntryWritten(const redisReply& reply, BootTime sent) {
@@ -149,7 +154,7 @@ Pipeline::Verdict RecoveryDriver::OnEntryWritten(const redisReply& reply, BootTi
     return {nullptr, true};  // opening the marker again writes the entry
   }
   using namespace registry_row;
-  if (!HasCells(reply, kShape)) return {};
+  if (!HasCells(reply, kShape) || !HasCells(*reply.element[kRoster], roster_row::kShape)) return {};
   const auto number = [&](size_t cell) { return reply.element[cell]->integer; };
   parts_.server_clock.Observe(number(kNow), sent);
   Apply(parts_.recovery.OnEntryWritten({.blind = absl::Milliseconds(number(kBlind)),
@@ -158,9 +163,50 @@ Pipeline::Verdict RecoveryDriver::OnEntryWritten(const redisReply& reply, BootTi
                                         .connected = number(kConnected),
                                         .resets = number(kResets),
                                         .reset_wanted = number(kResetWanted)},
+                                       ReadRoster(*reply.element[kRoster], number(kGrace) > 0),
                                        absl::Milliseconds(number(kGrace)), number(kEarly) != 0,
                                        sent, parts_.clock.Now()));
   return {};
+}
+
+RosterDuty::Status RecoveryDriver::ReadRoster(const redisReply& row, bool in_grace) const {
+  using namespace roster_row;
+  const auto number = [&](size_t cell) { return row.element[cell]->integer; };
+  const int64_t cautious = parts_.server_clock.Cautious();
+  const auto left = [&](size_t cell) {
+    return absl::Milliseconds(std::max<int64_t>(number(cell), cautious) - cautious);
+  };
+  parts_.note_token(number(kToken));
+  RosterDuty::Status status{.response = {.in_grace = in_grace,
+                                         .wanted = number(kWanted),
+                                         .confirmed = number(kConfirmed),
+                                         .number = number(kNumber),
+                                         .keeps = number(kKeeps) != 0},
+                            .vouched_for = left(kVouchedUntil),
+                            .kept_at = number(kKeptAt),
+                            .kept_for = left(kKeptUntil),
+                            .protected_for = left(kProtected),
+                            .awaited = std::string(TextOf(row.element[kAwaited]))};
+  std::vector<std::string> texts = TextsOf(*row.element[kEntries]);
+  for (size_t i = 0; i + 1 < texts.size(); i += 2) {
+    status.response.entries.push_back({std::move(texts[i]), std::move(texts[i + 1])});
+  }
+  return status;
+}
+
+void RecoveryDriver::AwaitRoster() {
+  const std::string& marker = parts_.recovery.opened_marker();
+  const auto on_row = [this, marker, sent = parts_.clock.Now()](const redisReply* row) {
+    if (row == nullptr || !HasCells(*row, roster_row::kShape) ||
+        marker != parts_.recovery.opened_marker())
+      return;
+    Apply(parts_.recovery.OnRosterRead(ReadRoster(*row, /*in_grace=*/false), sent,
+                                       parts_.clock.Now()));
+  };
+  parts_.connection.Call({"EVAL", parts_.scripts.await_roster_text(), "1",
+                          parts_.layout.state_key(), marker, absl::StrCat(roster_turn_++)},
+                         on_row);
+  parts_.connection.Flush();
 }
 
 void RecoveryDriver::ReadReplicas() {

@@ -35,10 +35,12 @@ class RecoveryDriver {
     ServerClock& server_clock;
     const Clock& clock;
     LogFunction log;
+    // Notes a fencing token of another daemon, and returns the greatest that this one knows.
+    std::function<int64_t(int64_t)> note_token;
   };
 
   // `apply` gets the effects that a single primary and a cluster's shard carry out differently: all
-  // but SetTimer, ReadReplicas and Warn.
+  // but SetTimer, ReadReplicas, AwaitRoster and Warn.
   RecoveryDriver(Parts parts, uv_loop_t* loop, std::function<void(Recovery::Effect&)> apply);
 
   // Takes the result of any event of the machine.
@@ -67,10 +69,14 @@ class RecoveryDriver {
   BeatTimer MakeTimer(uv_loop_t* loop, Recovery::Timer timer);
   void OnOpened(const redisReply& reply, BootTime sent);
   void ReadReplicas();
+  void AwaitRoster();
+  // `row` is a valid roster_row.
+  RosterDuty::Status ReadRoster(const redisReply& row, bool in_grace) const;
 
   const Parts parts_;
   const std::function<void(Recovery::Effect&)> apply_;
   EffectQueue<Recovery::Effect> effects_;
+  uint64_t roster_turn_ = 0;
   std::array<BeatTimer, 4> timers_;  // by Recovery::Timer
 };
 

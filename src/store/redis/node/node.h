@@ -105,6 +105,7 @@ class Node final : private Connection::Owner, private Pipeline::Host {
   Batcher& batcher() { return batcher_; }
   QueueHeartbeat& heartbeat() { return heartbeat_; }
   CallEncoder& encoder() { return encoder_; }
+  Subscriber& subscriber() { return subscriber_; }
   WatchFeed& feed() { return feed_; }
 
  private:

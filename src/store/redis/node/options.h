@@ -24,6 +24,8 @@ struct RedisStoreOptions {
   bool no_grace = false;
   // How many replicas must have a grant or a renewal before it counts; 0: none.
   size_t acked_replicas = 0;
+  // Whether this daemon helps to end a grace period by the roster (src/store/roster.h).
+  bool uses_roster = true;
   std::string daemon_id;  // for the log
   // For the jitter of reconnects, and for the id under which this daemon registers at the server.
   std::function<uint64_t()> random;

@@ -19,9 +19,15 @@ RedisStore::RedisStore(const RedisStoreOptions& options, const RedisUrl& url, uv
     : clock_(*options.clock),
       sentinels_(MakeSentinels(options, url, loop)),
       node_(options, PrimaryOptions(options, url), loop, this),
-      recovery_(options.max_lease, options.no_grace, options.random(), &last_repeat_id_),
+      recovery_({options.max_lease, options.no_grace, options.uses_roster, options.daemon_id,
+                 options.random()},
+                &last_repeat_id_),
       driver_({recovery_, node_.connection(), node_.handshake(), node_.layout(), node_.scripts(),
-               node_.server_clock(), clock_, node_.log()},
+               node_.server_clock(), clock_, node_.log(),
+               [this](int64_t token) {
+                 node_.encoder().NoteToken(token);
+                 return node_.encoder().greatest_token();
+               }},
               loop, [this](Recovery::Effect& effect) { Apply(effect); }),
       directory_(node_.layout(), [this] { return node_.up() ? &node_.connection() : nullptr; }) {}
 
@@ -102,6 +108,12 @@ void RedisStore::Apply(Recovery::Effect& effect) {
   if (std::holds_alternative<Recovery::WriteEntry>(effect)) {
     node_.batcher().Send(std::make_unique<Command>(Script::kRegistry));
     node_.WriteSoon();
+  } else if (std::holds_alternative<Recovery::ListenAsKeeper>(effect)) {
+    const bool hears =
+        node_.subscriber().Listen(node_.layout().state_key(), [this](absl::string_view keeper) {
+          driver_.Apply(recovery_.OnCalled(keeper, clock_.Now()));
+        });
+    if (!hears) recovery_.duty().OnDeaf();
   } else if (auto* expect = std::get_if<Recovery::ExpectReplicationId>(&effect)) {
     node_.responder().acknowledgements().ExpectSame(std::move(expect->id));
   } else if (const auto* ready = std::get_if<Recovery::Ready>(&effect)) {

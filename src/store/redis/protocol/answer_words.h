@@ -237,9 +237,10 @@ enum Cell : size_t {
   kKnownLease,  // ms: the greatest --max-lease that all daemons know until then
   kConnected,   // how many replicas are connected
   kResets,      // how often the replica list has been reset
+  kRoster,      // a roster_row
   kCells
 };
-inline constexpr absl::string_view kShape = "nttssbbttatttnn";
+inline constexpr absl::string_view kShape = "nttssbbttatttnna";
 }  // namespace opened_row
 
 namespace registry_row {  // of registry.lua; most cells are as in opened_row
@@ -253,10 +254,29 @@ enum Cell : size_t {
   kConnected,
   kResets,
   kResetWanted,  // the number of the reset that some daemon waits for
+  kRoster,
   kCells
 };
-inline constexpr absl::string_view kShape = "nttbtatnnn";
+inline constexpr absl::string_view kShape = "nttbtatnnna";
 }  // namespace registry_row
+
+namespace roster_row {  // of roster.lua; times are the server's
+enum Cell : size_t {
+  kWanted,  // down to kKeeps, as in Roster::Response
+  kConfirmed,
+  kVouchedUntil,
+  kEntries,  // names and reports by turns
+  kNumber,
+  kKeeps,
+  kToken,   // the last fencing token
+  kKeptAt,  // the rest are fields of the state (key_layout.h)
+  kKeptUntil,
+  kProtected,
+  kAwaited,
+  kCells
+};
+inline constexpr absl::string_view kShape = "tttatbkttts";
+}  // namespace roster_row
 
 namespace met_row {  // of meet.lua
 enum Cell : size_t {
@@ -271,8 +291,8 @@ enum Cell : size_t {
 inline constexpr absl::string_view kShape = "ntstbst";
 }  // namespace met_row
 namespace shard_row {  // of check_shard.lua
-enum Cell : size_t { kNow = 1, kComplete, kCells };
-inline constexpr absl::string_view kShape = "ntb";
+enum Cell : size_t { kNow = 1, kComplete, kToken, kCells };
+inline constexpr absl::string_view kShape = "ntbk";
 }  // namespace shard_row
 
 static_assert(shard_row::kShape.size() == shard_row::kCells);

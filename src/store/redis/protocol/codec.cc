@@ -83,6 +83,14 @@ void EncodeRegistry(const std::string& marker, const RegistryCall& call, int64_t
       .Put(registry_arg::kReset, absl::StrCat(call.reset))
       .Put(registry_arg::kWantsReset, absl::StrCat(call.wants_reset))
       .Put(registry_arg::kCautious, cautious_ms)
+      .Put(registry_arg::kKeeps, call.roster.keeps ? kYes : "")
+      .Put(registry_arg::kReads, call.roster.reads ? kYes : "")
+      .Put(registry_arg::kConfirms, call.roster.confirms)
+      .Put(registry_arg::kReport, call.roster.report)
+      .Put(registry_arg::kEndsWith, absl::StrCat(call.roster.ends_with))
+      .Put(registry_arg::kAwaited, call.roster.awaited)
+      .Put(registry_arg::kMinimumHold, Millis(call.minimum_hold))
+      .Put(registry_arg::kToken, call.token)
       .End(registry_arg::kEnd);
 }
 

@@ -23,6 +23,7 @@
 #include "src/store/redis/protocol/known_records.h"
 #include "src/store/redis/protocol/request_words.h"
 #include "src/store/redis/protocol/string_packer.h"
+#include "src/store/roster.h"
 
 struct redisReply;
 
@@ -83,6 +84,9 @@ struct RegistryCall {
   std::optional<absl::Duration> leaves;
   int64_t reset = 0;
   int64_t wants_reset = 0;
+  Roster::Request roster = {};
+  absl::Duration minimum_hold = {};
+  int64_t token = 0;
 };
 void EncodeRegistry(const std::string& marker, const RegistryCall& call, int64_t cautious_ms,
                     const KeyLayout& layout, RespWriter* out);

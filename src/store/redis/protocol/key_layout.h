@@ -197,6 +197,15 @@ inline constexpr absl::string_view kParentResets = "parent_resets";
 inline constexpr absl::string_view kEpoch = "epoch";
 // How many replicas a server without a replication id reported to the last new connection.
 inline constexpr absl::string_view kReplicas = "replicas";
+// The keepers' seats and the rosters' numbers (roster.lua). Releases before 0.5.0 ignore this field
+// and the next three.
+inline constexpr absl::string_view kRoster = "roster";
+// "AT UNTIL": when a daemon last declared a minimum hold, and when the last of them ends.
+inline constexpr absl::string_view kKept = "kept";
+// When the last grace period that a roster has ended would have ended without it.
+inline constexpr absl::string_view kProtected = "protected";
+// A daemon that the grace period waits for.
+inline constexpr absl::string_view kAwaited = "awaited";
 }  // namespace state_field
 
 namespace replicas_field {
@@ -208,6 +217,8 @@ inline constexpr absl::string_view kBlind = "blind";
 inline constexpr absl::string_view kDated = "dated";
 // The replication id of the primary that listed them.
 inline constexpr absl::string_view kOf = "of";
+// A replica that does not exist, for which daemons older than 0.5.0 wait (roster.lua).
+inline constexpr absl::string_view kPlaceholder = "roster:0";
 }  // namespace replicas_field
 // The fields of #node, the record of a cluster's node. It also has state_field::kIncarnation.
 namespace node_field {

@@ -93,6 +93,14 @@ enum Position : size_t {
   kReset,       // it resets the replica list, unless the reset of this number was made; 0: no
   kWantsReset,  // it asks the other daemons for the reset of this number; 0: no
   kCautious,
+  kKeeps,  // this and the next five are a Roster::Request
+  kReads,
+  kConfirms,
+  kReport,
+  kEndsWith,
+  kAwaited,
+  kMinimumHold,  // ms until the last minimum hold ends that it has not declared yet; 0: none
+  kToken,        // the greatest that it knows
   kEnd
 };
 }

@@ -61,6 +61,7 @@ void ScriptSet::Build(const ServerInfo& server, Scope scope, const ScriptSizes& 
   };
   set(Script::kRegistry, scripts::kRegistry, full);
   open_ = assemble(scripts::kOpen, full);
+  await_roster_ = assemble(scripts::kAwaitRoster, full);
   end_grace_ = assemble(scripts::kEndGrace, full);
   if (scope == Scope::kRegistry) {
     check_shard_ = assemble(scripts::kCheckShard, full);

@@ -76,8 +76,9 @@ class ScriptSet {
   bool knows_greater() const { return knows_greater_; }
 
   // The scripts of the failover protocol (failover/recovery.h) that run rarely, and so are sent as
-  // text: open.lua and end_grace.lua.
+  // text: open.lua, await_roster.lua and end_grace.lua.
   const std::string& open_text() const { return open_; }
+  const std::string& await_roster_text() const { return await_roster_; }
   const std::string& end_grace_text() const { return end_grace_; }
   // For a cluster. They check a slot, a server and a shard for lost data.
   const std::string& open_slot_text() const { return open_slot_; }
@@ -101,6 +102,7 @@ class ScriptSet {
   bool knows_greater_ = false;
   std::array<Entry, kAllScripts.size()> entries_;
   std::string open_;
+  std::string await_roster_;
   std::string end_grace_;
   std::string open_slot_;
   std::string meet_;

@@ -16,6 +16,7 @@
 #include "src/store/redis/protocol/request_words.h"
 #include "src/store/redis/protocol/timing.h"
 #include "src/store/redis/protocol/watch_channels.h"
+#include "src/store/roster.h"
 
 namespace holdfast::redis {
 namespace {
@@ -119,6 +120,14 @@ absl::Span<const Word> SharedWords() {
       {"REGISTRY_RESET", LuaIndex(registry_arg::kReset), Side::kBoth},
       {"REGISTRY_CAUTIOUS", LuaIndex(registry_arg::kCautious), Side::kBoth},
       {"REGISTRY_WANTS_RESET", LuaIndex(registry_arg::kWantsReset), Side::kBoth},
+      {"REGISTRY_KEEPS", LuaIndex(registry_arg::kKeeps), Side::kBoth},
+      {"REGISTRY_READS", LuaIndex(registry_arg::kReads), Side::kBoth},
+      {"REGISTRY_CONFIRMS", LuaIndex(registry_arg::kConfirms), Side::kBoth},
+      {"REGISTRY_REPORT", LuaIndex(registry_arg::kReport), Side::kBoth},
+      {"REGISTRY_ENDS_WITH", LuaIndex(registry_arg::kEndsWith), Side::kBoth},
+      {"REGISTRY_AWAITED", LuaIndex(registry_arg::kAwaited), Side::kBoth},
+      {"REGISTRY_MINIMUM_HOLD", LuaIndex(registry_arg::kMinimumHold), Side::kBoth},
+      {"REGISTRY_TOKEN", LuaIndex(registry_arg::kToken), Side::kBoth},
       {"REGISTRY_LEAVES", LuaIndex(registry_arg::kLeaves), Side::kBoth},
       {"DAEMONS", LuaIndex(registry_key::kDaemons), Side::kBoth},
       {"REPLICAS", LuaIndex(registry_key::kReplicas), Side::kBoth},
@@ -126,6 +135,7 @@ absl::Span<const Word> SharedWords() {
       {"REPLICAS_OPENING", LuaString(replicas_field::kOpening), Side::kScripts},
       {"REPLICAS_BLIND", LuaString(replicas_field::kBlind), Side::kScripts},
       {"REPLICAS_DATED", LuaString(replicas_field::kDated), Side::kScripts},
+      {"REPLICAS_PLACEHOLDER", LuaString(replicas_field::kPlaceholder), Side::kScripts},
       {"REPLICAS_OF", LuaString(replicas_field::kOf), Side::kScripts},
       {"SLOT_NODE_WHOLE_FOR", LuaIndex(slot_arg::kNodeIntactFor), Side::kBoth},
       {"SLOT_WHOLE_FOR", LuaIndex(slot_arg::kIntactFor), Side::kBoth},
@@ -199,6 +209,10 @@ absl::Span<const Word> SharedWords() {
       {"STATE_WATCHED_UNTIL", LuaString(state_field::kWatchedUntil), Side::kScripts},
       {"LEDGER", LuaString(state_field::kLedger), Side::kScripts},
       {"STATE_REAPED", LuaString(state_field::kReaped), Side::kScripts},
+      {"STATE_ROSTER", LuaString(state_field::kRoster), Side::kScripts},
+      {"STATE_KEPT", LuaString(state_field::kKept), Side::kScripts},
+      {"STATE_PROTECTED", LuaString(state_field::kProtected), Side::kScripts},
+      {"STATE_AWAITED", LuaString(state_field::kAwaited), Side::kScripts},
       {"STATE_ADDRESS", LuaString(state_field::kAddress), Side::kScripts},
       {"STATE_MIXED_UNTIL", LuaString(state_field::kMixedUntil), Side::kBoth},
       {"STATE_PARTIAL", LuaString(state_field::kPartial), Side::kScripts},
@@ -246,6 +260,7 @@ WordTexts WordsOf(absl::Duration max_lease, int database, absl::string_view node
                   bool wide, bool sharded, const ScriptSizes& sizes) {
   WordTexts words = {
       {"MAX_LEASE", LuaMillis(max_lease)},
+      {"SEAT_TERM", LuaMillis(Roster::TermOf(max_lease))},
       {"PAUSE", LuaMillis(PauseAfter(max_lease))},
       {"CLOCK_SKEW", LuaMillis(kClockSkew)},
       {"UNREGISTERED_FOR", LuaMillis(kUnregisteredFor)},

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/store/redis/watch/subscriber.h"
 
+#include <algorithm>
 #include <optional>
 #include <utility>
 
@@ -84,6 +85,16 @@ void Subscriber::SubscribeForced() {
   channel.kind = Channel::Kind::kForced;
   Want(layout_.ForcedChannel(), &channel);
   Flush();
+}
+
+bool Subscriber::Listen(const std::string& channel_name,
+                        std::function<void(absl::string_view)> on_message) {
+  on_listened_ = std::move(on_message);
+  Channel& channel = channels_[channel_name];
+  channel.kind = Channel::Kind::kListened;
+  Want(channel_name, &channel);
+  Flush();
+  return !denied_until_.has_value();
 }
 
 // The selective channel is joined after the shared one and left before it. In between, this daemon
@@ -264,6 +275,8 @@ void Subscriber::OnMessage(const Channel& channel, absl::string_view message) {
   if (channel.kind == Channel::Kind::kNews) {
     // Before the confirmation, it belongs to an earlier subscription.
     if (channel.unconfirmed == 0) feed_.OnMessage(message);
+  } else if (channel.kind == Channel::Kind::kListened) {
+    on_listened_(message);
   } else if (channel.kind == Channel::Kind::kForced) {
     const std::pair<absl::string_view, absl::string_view> parts =
         absl::StrSplit(message, absl::MaxSplits('\x1f', 1));
@@ -367,9 +380,11 @@ void Subscriber::Poll() {
 
 void Subscriber::Ping() {
   if (connection_ == nullptr || !connection_->connected()) return;
-  const bool only_holds =
-      channels_.size() == 1 && channels_.begin()->second.kind == Channel::Kind::kForced;
-  if (only_holds ? ++ping_turns_ % kTurnsPerHolderPing == 0 : !channels_.empty()) {
+  const bool only_holds = std::ranges::all_of(channels_, [](const auto& entry) {
+    return entry.second.kind == Channel::Kind::kForced ||
+           entry.second.kind == Channel::Kind::kListened;
+  });
+  if (!channels_.empty() && (!only_holds || ++ping_turns_ % kTurnsPerHolderPing == 0)) {
     if (sharded_) {
       connection_->SendToStream({"PING"});
     } else {

@@ -40,6 +40,8 @@ class Subscriber final : private Connection::Owner, private ReplyHandler {
   void Unsubscribe(const KeyName& name);
   // Emits kForced for each force-release, until Clear().
   void SubscribeForced();
+  // Passes on the channel's messages, until Clear(). False if the server denies subscriptions.
+  bool Listen(const std::string& channel_name, std::function<void(absl::string_view)> on_message);
   // The same as Subscribe() for the channels of a watch (watch_channels.h).
   void SubscribeWatch(uint64_t request_id, const WatchOp& watch);
   // Ends the subscriptions of all other watches.
@@ -54,7 +56,7 @@ class Subscriber final : private Connection::Owner, private ReplyHandler {
  private:
   struct Channel {
     // kNews is the channel that all watching daemons share, and kWatch any other of watches.
-    enum class Kind { kKey, kHandoff, kForced, kNews, kWatch };
+    enum class Kind { kKey, kHandoff, kForced, kNews, kWatch, kListened };
     Kind kind = Kind::kKey;
     KeyName name;                 // kKey, kHandoff
     std::string handoff_channel;  // kKey
@@ -113,6 +115,7 @@ class Subscriber final : private Connection::Owner, private ReplyHandler {
   bool logged_denial_ = false;
   std::vector<std::string> to_poll_;  // the channels left in this round
   absl::flat_hash_map<std::string, Channel> channels_;
+  std::function<void(absl::string_view)> on_listened_;
   bool sharded_ = false;
   std::deque<std::string> asked_;  // sharded: the subscriptions in flight
   std::string last_failure_;

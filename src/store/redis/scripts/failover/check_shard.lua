@@ -4,15 +4,15 @@
 -- KEYS: STATE, of the shard
 -- ARGV: MARKER, SHARD_SLOTS (a digest of the shard's slots; empty: the daemon has seen data loss), SHARD_TRUSTED (YES: an
 -- operator has said that no lost lock is in use)
--- Answers ANSWER_DONE, now, whether the data is complete.
+-- Answers ANSWER_DONE, now, whether the data is complete, and the greatest token that the daemons have reported.
 local count_losses = require('losses')
 
 local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
 local st = redis.call('HMGET', KEYS[STATE], STATE_INCARNATION, STATE_OPENING, STATE_GRACE, STATE_MAX_LEASE, SHARD_FIELD_SLOTS,
-  SHARD_FIELD_STABLE_AT, SHARD_FIELD_LOSSES, SHARD_FIELD_LOSSES_OF)
+  SHARD_FIELD_STABLE_AT, SHARD_FIELD_LOSSES, SHARD_FIELD_LOSSES_OF, STATE_TOKEN)
 local inc = st[1] or ''
-if inc .. '/' .. (st[2] or '') ~= ARGV[MARKER] then return {ANSWER_DONE, now, 0} end
+if inc .. '/' .. (st[2] or '') ~= ARGV[MARKER] then return {ANSWER_DONE, now, 0, 0} end
 
 local lost = count_losses()
 -- Each server has its own statistics. A flush of everything takes the marker with it; only that of a slot leaves no other trace.
@@ -33,4 +33,4 @@ local replication = redis.call('INFO', 'replication')
 local same_primary = string.find(replication, 'second_repl_offset:-1', 1, true)
   or string.find(inc, string.match(replication, 'master_replid:(%x+)') or '?', 1, true)
 local complete = same_primary and stable_at <= now and (tonumber(st[3] or '') or math.huge) <= now
-return {ANSWER_DONE, now, complete and 1 or 0}
+return {ANSWER_DONE, now, complete and 1 or 0, tonumber(st[9]) or 0}

@@ -9,6 +9,7 @@
 local grace_rule = require('grace_rule')
 local hidden_loss = require('hidden_loss')
 local registration = require('registration')
+local rosters = require('roster')
 
 local state, inc, last_marker = KEYS[STATE], ARGV[MARKER], ARGV[OPEN_LAST_MARKER]
 local stored_format, stored_inc, stored_grace, stored_span, token, opening, stored_early, known_at, span_before, parent,
@@ -23,7 +24,7 @@ local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
 local cautious = math.min(now, ARGV[OPEN_CAUTIOUS])
 if stored_format and (tonumber(stored_format) or math.huge) > FORMAT then
-  return {ANSWER_NEWER_FORMAT, 0, now, stored_format, '', 0, 0, 0, 0, {}, 0, 0, 0, 0, 0}
+  return {ANSWER_NEWER_FORMAT, 0, now, stored_format, '', 0, 0, 0, 0, {}, 0, 0, 0, 0, 0, {}}
 end
 
 -- Milliseconds since the server started, at least, or nil where its statistics know of lost data or
@@ -71,7 +72,7 @@ local own_address = string.match(ARGV[OPEN_ADDRESS], ' .+')
 local dated, listed_itself, listed_by = 0, 0, ''
 local replicas = redis.call('HGETALL', KEYS[REPLICAS])
 for i = 1, #replicas, 2 do
-  local listed_at = string.find(replicas[i], ':', 1, true) and tonumber(replicas[i + 1]) or 0
+  local listed_at = registration.is_replica(replicas[i]) and tonumber(replicas[i + 1]) or 0
   dated = math.max(dated, listed_at)
   if string.find(' ' .. ARGV[OPEN_ADDRESS] .. ' ', ' ' .. replicas[i] .. ' ', 1, true) then listed_itself = listed_at end
   if replicas[i] == REPLICAS_OF then listed_by = replicas[i + 1] end
@@ -138,7 +139,10 @@ end
 facts.registered = entry_until > dated + 2 * span + PAUSE
 
 local grace, early, why = grace_rule(facts)
-if not opening or facts.marker ~= 'same' or grace > stored_grace then opening = time[1] .. '.' .. time[2] end
+if not opening or facts.marker ~= 'same' or grace > stored_grace then
+  opening = time[1] .. '.' .. time[2]
+  redis.call('HDEL', state, STATE_AWAITED)
+end
 redis.call('HDEL', state, '') -- as in registry.lua
 redis.call('HSET', state, STATE_FORMAT, FORMAT, STATE_INCARNATION, inc, STATE_GRACE, string.format(INT, grace),
   STATE_MAX_LEASE, string.format(INT, span), STATE_OPENING, opening, STATE_EARLY, early and '0' or '', STATE_CALM, '',
@@ -156,8 +160,10 @@ if others and MAX_LEASE > stored_span then
     string.format(INT, known_span))
 end
 local blind, listed, connected = registration.register({now = now, span = span, grace = grace, early = early, opening = opening,
-  life = life, reclaimed = facts.origin == 'new' or reclaimed == opening, dated = dated,
+  life = life, reclaimed = facts.origin == 'new' or string.sub(reclaimed or '', -#opening) == opening, dated = dated,
   cautious = cautious, last_listed = tonumber(last_listed) or 0})
+local roster = rosters.read(opening)
+if entry_until <= now then rosters.join(roster) end
 return {ANSWER_DONE, math.max(0, grace - now), now, why, inc .. '/' .. opening, early and 1 or 0, facts.registered and 1 or 0,
   now - dated, blind, listed, span, MAX_LEASE > known_span and math.max(0, known_at - now) or 0, known_span, connected,
-  tonumber(resets or 0) or 0}
+  tonumber(resets or 0) or 0, rosters.row(roster)}

@@ -1,6 +1,8 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- The failover registry: the daemons' entries, and the list of replicas whose data may count as recent.
 
+local function is_replica(field) return field ~= REPLICAS_PLACEHOLDER and string.find(field, ':', 1, true) end
+
 -- Lists the replicas that are connected now, and returns how many. A server that does not say who its replicas are has
 -- none; then no grace period ends early. With `responsive_only`, those that have been silent for seconds are left out.
 -- `listed_by` is the replication id that the list has, if the caller has read it.
@@ -22,7 +24,7 @@ end
 -- and it must not let data without this reset end a grace period early.
 local function reset_replicas(number)
   for _, field in ipairs(redis.call('HKEYS', KEYS[REPLICAS])) do
-    if field == REPLICAS_BLIND or string.find(field, ':', 1, true) then redis.call('HDEL', KEYS[REPLICAS], field) end
+    if field == REPLICAS_BLIND or is_replica(field) then redis.call('HDEL', KEYS[REPLICAS], field) end
   end
   redis.call('HSET', KEYS[STATE], STATE_RESETS, string.format(INT, number))
 end
@@ -79,12 +81,13 @@ local function field_of(hash, name)
 end
 
 -- Writes the daemon's entry and lists the replicas. `entry` has now, cautious, span, grace, early, opening, life, reclaimed,
--- dated and last_listed, as open.lua names them. Returns for how many ms unlisted replicas may have recent data, the replicas
--- that were listed lately before this call, and how many are connected. Data that has a later listing also has this entry.
+-- dated and last_listed, as open.lua names them, and may have a report with a space behind it. Returns for how many ms unlisted
+-- replicas may have recent data, the replicas that were listed lately before this call, and how many are connected. Data that
+-- has a later listing also has this entry.
 local function register(entry)
   local reach = 2 * entry.span + 2 * PAUSE
   redis.call('HSET', KEYS[DAEMONS], entry.life,
-    string.format(INT, entry.now + reach) .. ' ' .. (entry.reclaimed and entry.opening or ''))
+    string.format(INT, entry.now + reach) .. ' ' .. (entry.reclaimed and (entry.report or '') .. entry.opening or ''))
   local known = redis.call('HGETALL', KEYS[REPLICAS])
   if field_of(known, REPLICAS_OPENING) ~= entry.opening then
     -- Those of before may have data that is fresh, and are not known here, until it is stale. A grace that does not end early
@@ -102,9 +105,9 @@ local function register(entry)
     local time_of = tonumber(known[i + 1]) or 0
     if known[i] == REPLICAS_BLIND then
       unknown_for = math.max(time_of > entry.cautious and 1 or 0, time_of - entry.now)
-    elseif string.find(known[i], ':', 1, true) and time_of + entry.span + CLOCK_SKEW > entry.cautious then
+    elseif is_replica(known[i]) and time_of + entry.span + CLOCK_SKEW > entry.cautious then
       recent[#recent + 1] = known[i]
-    elseif string.find(known[i], ':', 1, true) then
+    elseif is_replica(known[i]) then
       redis.call('HDEL', KEYS[REPLICAS], known[i])
     end
   end
@@ -120,4 +123,4 @@ local function register(entry)
 end
 
 return {list_replicas = list_replicas, reset_replicas = reset_replicas, visit_entries = visit_entries, register = register,
-  note_if_missing = note_if_missing, is_of_shard = is_of_shard}
+  note_if_missing = note_if_missing, is_of_shard = is_of_shard, is_replica = is_replica}

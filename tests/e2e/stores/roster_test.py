@@ -1,0 +1,93 @@
+# SPDX-License-Identifier: Apache-2.0
+"""After Redis restarts empty, the daemons that remember each other end the grace period, unless a lease is unaccounted for."""
+
+import pytest
+
+from framework.daemon import Daemon
+from framework.raw_session import RawSession
+from framework.requests import Refused, outcome
+from framework.unary_client import UnaryClient
+from framework.waiting import TIMEOUT, until
+
+LONG = 600
+STATE = "holdfast:#state"
+
+
+@pytest.fixture
+def start(stack, redis_server):
+    def start_daemon(*flags, ready=True):
+        daemon = stack.enter_context(Daemon(redis_server.url, f"--max-lease={LONG}s", *flags, ready=ready))
+        return daemon, stack.enter_context(UnaryClient(daemon.address))
+    return start_daemon
+
+
+def roster_words(redis_server):
+    return (redis_server.client.hget(STATE, "roster") or b"").split()
+
+
+@pytest.fixture
+def keepers(start, redis_server):
+    pair = [start("--no-grace"), start()]
+    until(lambda: len(roster_words(redis_server)) == 8, TIMEOUT, "two daemons have a seat")
+    return pair
+
+
+def await_new_roster(redis_server):
+    number = int(roster_words(redis_server)[1])
+    until(lambda: int(roster_words(redis_server)[1]) > number, TIMEOUT, "a keeper reads the registry")
+
+
+def assert_waits_for(keepers, what):
+    daemon, client = keepers[0]
+    daemon.log.wait_for(f"the grace period waits for {what}")
+    with pytest.raises(Refused, match="grace period"):
+        client.try_acquire("free")
+
+
+def test_grants_resume_with_every_lock_and_greater_tokens(keepers, start, stack, redis_server):
+    (first, client), (_, rival) = keepers
+    stack.enter_context(RawSession(first.address, ttl=LONG, lease=LONG)).acquire("session")
+    sessionless = client.acquire("sessionless", lease=LONG)
+    sidecar, job = start()
+    # As if the next server's clock were behind.
+    redis_server.client.hset(STATE, "token", sessionless.fencing_token + 10**10)
+    last = job.acquire("job")
+    job.release(last)
+    sidecar.program.terminate()
+    await_new_roster(redis_server)
+
+    redis_server.restart()
+    assert rival.acquire("job", wait=TIMEOUT).fencing_token > last.fencing_token > sessionless.fencing_token + 10**10
+    assert [outcome(rival.try_acquire(key)) for key in ("session", "sessionless")] == ["BUSY", "BUSY"]
+    rival.renew(sessionless)
+
+
+@pytest.mark.parametrize("third", ["is killed", "leaves a lock", "--roster=off", "--release-delay=default:=1s"])
+def test_the_grace_period_waits_for_a_daemon_that_does_not_report(keepers, start, redis_server, third):
+    daemon, client = start(*[third] if third.startswith("--") else [])
+    client.acquire("k", lease=LONG)
+    if third == "is killed":
+        daemon.kill()
+    if third == "leaves a lock":
+        daemon.program.terminate()
+        await_new_roster(redis_server)
+    redis_server.restart()
+    assert_waits_for(keepers, "daemon ")
+
+
+def test_the_grace_period_waits_for_the_minimum_hold_of_a_sidecar_that_has_gone(keepers, start, redis_server):
+    sidecar, job = start()
+    job.release(job.acquire("nightly", min_hold=LONG))
+    sidecar.program.terminate()
+    for _ in range(3):
+        await_new_roster(redis_server)
+    redis_server.restart()
+    assert_waits_for(keepers, "a minimum hold")
+
+
+def test_a_new_daemon_grants_once_the_seats_of_killed_keepers_have_expired(keepers, start, redis_server):
+    for daemon, _ in keepers:
+        daemon.kill()
+    vouched_until = int(roster_words(redis_server)[6]) // 1000
+    start(ready=False)[1].acquire("k", wait=TIMEOUT)
+    assert redis_server.client.time()[0] >= vouched_until
