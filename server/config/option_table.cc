@@ -273,13 +273,6 @@ absl::Status SetEmptyState(absl::string_view text, Options& options) {
   return absl::OkStatus();
 }
 
-absl::Status SetRoster(absl::string_view text, Options& options) {
-  const std::string value = absl::AsciiStrToLower(text);
-  if (value != "on" && value != "off") return NotAllowed("on or off");
-  options.roster = value == "on";
-  return absl::OkStatus();
-}
-
 absl::Status SetReplication(absl::string_view text, Options& options) {
   const std::string value = absl::AsciiStrToLower(text);
   constexpr absl::string_view kAcked = "acked:";
@@ -411,7 +404,8 @@ const OptionSpec kTable[] = {
     {"roster", "MODE", kEverywhere, false,
      "on (a grace period ends once every daemon that the others remember has reclaimed its locks) "
      "or off (only the store's own data can end it early)",
-     SetRoster, [](const Options& o) { return std::vector<std::string>{o.roster ? "on" : "off"}; }},
+     [](absl::string_view v, Options& o) { return SetSwitch(v, o.roster); },
+     [](const Options& o) { return std::vector<std::string>{o.roster ? "on" : "off"}; }},
     {"empty-state", "WHAT", kEverywhere, false,
      "meaning of an empty state directory for the embedded store: new (grant at once) or grace "
      "(state may be lost; wait for --max-lease)",

@@ -56,6 +56,7 @@ void Roster::OnResponse(Response response, BootTime dated, BootTime now) {
   if (in_grace_) return Judge(response.entries);
 
   has_served_ = true;
+  has_kept_ = has_kept_ || response.keeps;
   lost_roster_ = {};
   if (confirmed_ >= wanted_) all_members_at_ = std::max(all_members_at_, dated);
   if (response.number <= roster_.number) return;
@@ -95,6 +96,7 @@ Roster::Request Roster::Next(bool may_keep, bool restored) const {
   const bool only_confirms = OwesConfirmation() && roster_.number >= wanted_ && !is_called_;
   request.keeps = takes_part_ && may_keep && !only_confirms;
   request.reads = OwesConfirmation() && roster_.number < wanted_;
+  request.has_kept = has_kept_;
   request.confirms = roster_.number;
   if (!in_grace_ || !takes_part_) return request;
   if (restored) {

@@ -38,9 +38,10 @@ class Roster {
   }
 
   struct Request {
-    bool keeps = false;    // take or renew a seat if there is one, and then list the registry
-    bool reads = false;    // list the registry in any case
-    int64_t confirms = 0;  // the number of this daemon's roster
+    bool keeps = false;     // take or renew a seat if there is one, and then list the registry
+    bool has_kept = false;  // it has had a seat before
+    bool reads = false;     // list the registry in any case
+    int64_t confirms = 0;   // the number of this daemon's roster
     // The rest applies in a grace period.
     std::string report = {};   // to be stored in this daemon's entry; it has no spaces
     size_t ends_with = 0;      // end it if the registry still has this many entries; 0: do not
@@ -113,6 +114,7 @@ class Roster {
   int64_t wanted_ = 0;
   int64_t confirmed_ = 0;
   bool is_called_ = false;
+  bool has_kept_ = false;
   Copy roster_;
 
   // Of the history before this one. No older one counts, because grants may have followed it.

@@ -257,11 +257,11 @@ def test_a_daemon_that_stops_before_it_has_restored_everything_is_waited_for(fle
 def test_a_large_registry_is_read_in_portions_and_each_entry_still_counts(fleet):
     fleet = fleet()
     primary, replica = (fleet.group.clients[server] for server in fleet.servers)
-    client = fleet.client(fleet.daemon("--no-grace"))
+    client = fleet.client(fleet.daemon("--no-grace", "--roster=off"))  # a keeper reads all entries
     ends = (primary.time()[0] + 2 * MAX_LEASE) * 1000
     primary.hset("holdfast:#daemons", mapping={f"{number:016x}:60000": f"{ends} stopped" for number in range(2000)})
     primary.hset("holdfast:#daemons", mapping={f"{number:016x}:60000": "1 " for number in range(2000, 4000)})
-    last = fleet.daemon()
+    last = fleet.daemon("--roster=off")
     assert 3500 < primary.hlen("holdfast:#daemons") < 4000, "an opening removes the expired entries of one portion"
     fleet.group.wait_synced()
     last.program.stop()

@@ -56,7 +56,7 @@ def test_each_heartbeat_keeps_to_its_rate_and_its_commands(redis_server: RedisSe
     # The call, its interval in seconds, and how many commands it runs when nothing has changed.
     heartbeats = [(rf"EVALSHA \w+ 2 {DIRECTORY} \S+ put", 2, 3),
                   (r"EVALSHA \w+ 2 holdfast:#fleet:waiters \S+ put", 4, 3),
-                  (r"EVALSHA \w+ 3 holdfast:#state holdfast:#daemons", 5, 8),
+                  (r"EVALSHA \w+ 3 holdfast:#state holdfast:#daemons", 5, 13),  # a keeper's; the others run 9
                   (r"EVALSHA \w+ 1 holdfast:#state ", 1, 5)]
     with Daemon(redis_server.url, "--no-grace", "--max-lease=10m") as other, RawSession(other.address, ttl=60) as leader:
         leader.acquire("election", lease=600)

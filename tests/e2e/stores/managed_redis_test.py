@@ -48,7 +48,7 @@ def test_without_a_replication_id_a_grant_waits_for_the_replica(stack, folder):
 def test_the_promotion_of_a_replica_that_dropped_out_starts_a_grace_period(stack, folder, first, as_cluster):
     replica, proxy = replicated(stack, folder, as_cluster=as_cluster)
     proxy.give_run_id_to(replica.socket)
-    daemon = stack.enter_context(Daemon(proxy.url, "--no-grace"))
+    daemon = stack.enter_context(Daemon(proxy.url, "--no-grace", "--roster=off"))  # or it would restore the lock
     client = stack.enter_context(UnaryClient(daemon.address))
     grant = client.acquire("job", wait=10, lease=3)
     replica.client.execute_command("REPLICAOF", "NO", "ONE")

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """After Redis restarts empty, the daemons that remember each other end the grace period, unless a lease is unaccounted for."""
 
+import signal
+
 import pytest
 
 from framework.daemon import Daemon
@@ -19,6 +21,11 @@ def start(stack, redis_server):
         daemon = stack.enter_context(Daemon(redis_server.url, f"--max-lease={LONG}s", *flags, ready=ready))
         return daemon, stack.enter_context(UnaryClient(daemon.address))
     return start_daemon
+
+
+def stop(daemon):
+    daemon.program.signal(signal.SIGTERM)
+    daemon.program.wait()
 
 
 def roster_words(redis_server):
@@ -53,7 +60,7 @@ def test_grants_resume_with_every_lock_and_greater_tokens(keepers, start, stack,
     redis_server.client.hset(STATE, "token", sessionless.fencing_token + 10**10)
     last = job.acquire("job")
     job.release(last)
-    sidecar.program.terminate()
+    stop(sidecar)
     await_new_roster(redis_server)
 
     redis_server.restart()
@@ -69,7 +76,7 @@ def test_the_grace_period_waits_for_a_daemon_that_does_not_report(keepers, start
     if third == "is killed":
         daemon.kill()
     if third == "leaves a lock":
-        daemon.program.terminate()
+        stop(daemon)
         await_new_roster(redis_server)
     redis_server.restart()
     assert_waits_for(keepers, "daemon ")
@@ -78,7 +85,7 @@ def test_the_grace_period_waits_for_a_daemon_that_does_not_report(keepers, start
 def test_the_grace_period_waits_for_the_minimum_hold_of_a_sidecar_that_has_gone(keepers, start, redis_server):
     sidecar, job = start()
     job.release(job.acquire("nightly", min_hold=LONG))
-    sidecar.program.terminate()
+    stop(sidecar)
     for _ in range(3):
         await_new_roster(redis_server)
     redis_server.restart()
@@ -91,3 +98,24 @@ def test_a_new_daemon_grants_once_the_seats_of_killed_keepers_have_expired(keepe
     vouched_until = int(roster_words(redis_server)[6]) // 1000
     start(ready=False)[1].acquire("k", wait=TIMEOUT)
     assert redis_server.client.time()[0] >= vouched_until
+
+
+def test_the_successor_of_a_killed_daemon_takes_no_second_seat(start, redis_server):
+    daemon, _ = start("--no-grace")
+    until(lambda: roster_words(redis_server), TIMEOUT, "it has a seat")
+    daemon.kill()
+    until(lambda: redis_server.client.pubsub_numsub(STATE)[0][1] == 0, TIMEOUT, "its connections are closed")
+    start()
+    await_new_roster(redis_server)
+    assert len(roster_words(redis_server)) == 6
+
+
+def test_a_lock_that_was_released_elsewhere_and_granted_again_delays_nothing(keepers, redis_server):
+    (first, one), (_, other) = keepers
+    other.release(one.acquire("k", lease=LONG))
+    other.acquire("k", lease=LONG)
+    first.program.stop()
+    redis_server.restart()
+    until(lambda: redis_server.client.exists("holdfast:default:k"), TIMEOUT, "the newer lock is restored")
+    first.program.go_on()
+    one.acquire("free", wait=TIMEOUT)

@@ -79,7 +79,7 @@ void ShardRegistry::Reidentify() {
 }
 
 void ShardRegistry::OpenMarker(const std::function<void()>& done) {
-  CopyConfirmation();
+  CopyNodeFacts();
   driver_.Open({}, [this, done](const redisReply& reply) {
     if (IsError(&reply)) OnError(reply);
     done();
@@ -132,10 +132,12 @@ void ShardRegistry::Apply(Recovery::Effect& effect) {
   }
 }
 
-void ShardRegistry::CopyConfirmation() {
+void ShardRegistry::CopyNodeFacts() {
   if (!routed()) return;
   server_clock_.set_confirmed(ClusterNode::Of(*primary).confirmed());
   recovery.duty().set_confirmed(server_clock_.confirmed());
+  // They declare no minimum holds.
+  if (ClusterNode::Of(*primary).has_older_daemons()) recovery.duty().Distrust(clock_.Now());
 }
 
 void ShardRegistry::ListenAsKeeper() {
@@ -152,7 +154,7 @@ void ShardRegistry::ListenAsKeeper() {
 
 Pipeline::Verdict ShardRegistry::OnResponse(std::unique_ptr<Command> command,
                                             const redisReply& reply) {
-  CopyConfirmation();
+  CopyNodeFacts();
   if (!IsError(&reply)) return driver_.OnEntryWritten(reply, command->sent);
   recovery.OnEntryRefused(TextOf(&reply));
   OnError(reply);

@@ -50,7 +50,7 @@ class ShardRegistry final : public Shard, private Connection::Owner, private Pip
   void OpenMarker(const std::function<void()>& done);
   void CheckNow();
   // No seat expires on a primary that may have been replaced.
-  void CopyConfirmation();
+  void CopyNodeFacts();
   void ListenAsKeeper();
   void OnCheckReply(const Check& check, BootTime sent, const redisReply& reply);
   void OnError(const redisReply& reply);

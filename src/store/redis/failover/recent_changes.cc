@@ -21,8 +21,8 @@ void RecentChanges::Note(const StoreRequest& request, const decltype(StoreReply:
     leases_.erase(op->hold.hold_id);
     if (!restoring_ || op->kind == ReleaseKind::kAll || op->hold.session.empty()) {
       // After the longest lease, a hold has expired on every replica too.
-      while (!ends_.empty() &&
-             (ends_.size() >= kMostEnds || ends_.front().second + max_lease_ < sent)) {
+      while (!ends_.empty() && (ends_.size() >= (replicated_ ? kMostEnds : kMostEnds / 20) ||
+                                ends_.front().second + max_lease_ < sent)) {
         ends_.pop_front();
       }
       ends_.emplace_back(op->hold, sent);

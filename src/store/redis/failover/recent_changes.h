@@ -32,6 +32,10 @@ class RecentChanges {
   // may lack a re-entry, so a release that reaches 0 does not prove that the hold has ended.
   void set_restoring(bool restoring) { restoring_ = restoring; }
 
+  // Without replicas fewer releases are remembered, because an append-only file lacks only the last
+  // second.
+  void set_replicated(bool replicated) { replicated_ = replicated; }
+
   struct Change {
     decltype(StoreRequest::op) op;
     BootTime relies_until;  // until when a client may rely on it
@@ -66,6 +70,7 @@ class RecentChanges {
   std::map<SharedText, std::pair<HoldRef, BootTime>> undos_;
   absl::flat_hash_map<std::string, Lease> leases_;  // by hold id
   bool restoring_ = false;
+  bool replicated_ = true;
   size_t prune_at_ = 1024;
   BootTime dropped_;        // the latest change among the leases that Prune() has dropped
   BootTime dropped_until_;  // the latest end among them

@@ -47,6 +47,7 @@ class ReclaimProgress {
   uint64_t& last_id_;
   uint64_t first_id_ = 0;
   std::vector<BootTime> relied_until_;  // for each repeat, by id - first_id_
+  std::vector<bool> is_reclaim_;        // of an exclusive lock
   size_t pending_ = 0;
   std::vector<ReleaseOp> releases_;
   bool engine_done_ = false;

@@ -197,6 +197,7 @@ void Recovery::UpdateEntry(const Standing::Entry& entry, bool early, BootTime se
     effects_.emplace_back(Warn{*std::move(warning)});
   }
   has_replicas_ = !entry.replicas.empty() || entry.connected > 0;
+  recent_changes_.set_replicated(has_replicas_);
   effects_.emplace_back(ExpectReplicationId{has_replicas_ ? repl_id_ : ""});
 
   if (entry.new_opening) reset_ = 0;

@@ -62,6 +62,7 @@ void RosterDuty::NoteChange(const StoreRequest& request, const decltype(StoreRep
                             BootTime sent) {
   leases_.Note(request, result, sent);
   if (!std::holds_alternative<Granted>(result)) return;
+  release_delay_ = std::max(release_delay_, std::get<AcquireOp>(request.op).release_delay);
   const absl::Duration min_hold = std::get<AcquireOp>(request.op).min_hold;
   if (min_hold > absl::ZeroDuration())
     granted_minimum_ = std::max(granted_minimum_, sent + min_hold + kClockSkew);
@@ -76,7 +77,11 @@ Roster::Request RosterDuty::Next(bool counts, bool reclaimed, BootTime now) cons
 }
 
 absl::Duration RosterDuty::UndeclaredFor(BootTime now) const {
-  return std::max({granted_minimum_, declaring_minimum_, now}) - now;
+  // Any lock that it may still grant can end in a release delay.
+  const BootTime delayed = release_delay_ > absl::ZeroDuration()
+                               ? now + PauseAfter(max_lease_) + max_lease_ + release_delay_
+                               : now;
+  return std::max({granted_minimum_, declaring_minimum_, delayed}) - now;
 }
 
 BootTime RosterDuty::NextWrite(BootTime now) const {
@@ -105,11 +110,13 @@ std::optional<std::string> RosterDuty::ExplainPause(const Status& status, BootTi
     what = absl::StrCat("the lease of \"", absl::CEscape(name->key.view()), "\" in namespace ",
                         name->ns, ", which this daemon could not restore");
   } else if (may_report_ && lost_minimum_ > now) {
-    what = "a minimum hold that the data may lack";
+    what = "a minimum hold or release delay that the data may lack";
   } else if (unrestored_until > now) {
     what = "a lease that this daemon could not restore";
   } else if (status.awaited == "?") {
-    what = "daemons that the registry may lack, because it was deleted or its slots have moved";
+    what =
+        "locks of unknown daemons: the registry was deleted, slots have moved, or a daemon older "
+        "than 0.5.0 ran";
   } else if (!status.awaited.empty()) {
     what = absl::StrCat("daemon ", status.awaited.substr(0, status.awaited.rfind('/')),
                         ", which has not restored its locks");

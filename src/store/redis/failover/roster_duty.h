@@ -95,7 +95,8 @@ class RosterDuty {
   BootTime granted_minimum_;    // the last end of those granted since `declares_from_`
   BootTime declaring_minimum_;  // the same for earlier ones; calls carry both
   BootTime declares_from_;
-  int64_t kept_at_ = 0;  // as the server last reported
+  absl::Duration release_delay_;  // the longest that it has granted
+  int64_t kept_at_ = 0;           // as the server last reported
   BootTime kept_until_;
   BootTime lost_minimum_;  // the last end of those that the data may lack
 };

@@ -84,6 +84,7 @@ void EncodeRegistry(const std::string& marker, const RegistryCall& call, int64_t
       .Put(registry_arg::kWantsReset, absl::StrCat(call.wants_reset))
       .Put(registry_arg::kCautious, cautious_ms)
       .Put(registry_arg::kKeeps, call.roster.keeps ? kYes : "")
+      .Put(registry_arg::kHasKept, call.roster.has_kept ? kYes : "")
       .Put(registry_arg::kReads, call.roster.reads ? kYes : "")
       .Put(registry_arg::kConfirms, call.roster.confirms)
       .Put(registry_arg::kReport, call.roster.report)

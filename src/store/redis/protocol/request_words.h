@@ -93,7 +93,8 @@ enum Position : size_t {
   kReset,       // it resets the replica list, unless the reset of this number was made; 0: no
   kWantsReset,  // it asks the other daemons for the reset of this number; 0: no
   kCautious,
-  kKeeps,  // this and the next five are a Roster::Request
+  kKeeps,  // this and the next six are a Roster::Request
+  kHasKept,
   kReads,
   kConfirms,
   kReport,

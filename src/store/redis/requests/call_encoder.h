@@ -36,6 +36,7 @@ class CallEncoder {
   // The records of sessionless locks. The engine remembers those of sessions (RenewalNote).
   KnownRecords& sessionless_records() { return records_; }
   // Whether a cluster also has daemons that know no ledger (scripts/lib/ledger.lua).
+  bool mixed() const { return mixed_; }
   void set_mixed(bool mixed) { mixed_ = mixed; }
 
  private:

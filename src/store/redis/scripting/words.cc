@@ -121,6 +121,7 @@ absl::Span<const Word> SharedWords() {
       {"REGISTRY_CAUTIOUS", LuaIndex(registry_arg::kCautious), Side::kBoth},
       {"REGISTRY_WANTS_RESET", LuaIndex(registry_arg::kWantsReset), Side::kBoth},
       {"REGISTRY_KEEPS", LuaIndex(registry_arg::kKeeps), Side::kBoth},
+      {"REGISTRY_HAS_KEPT", LuaIndex(registry_arg::kHasKept), Side::kBoth},
       {"REGISTRY_READS", LuaIndex(registry_arg::kReads), Side::kBoth},
       {"REGISTRY_CONFIRMS", LuaIndex(registry_arg::kConfirms), Side::kBoth},
       {"REGISTRY_REPORT", LuaIndex(registry_arg::kReport), Side::kBoth},

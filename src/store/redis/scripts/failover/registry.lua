@@ -102,7 +102,23 @@ local blind, listed, connected = registration.register({now = now, span = span, 
   report = takes_reports and ARGV[REGISTRY_REPORT] ~= '' and ARGV[REGISTRY_REPORT] .. ' '})
 if (tonumber(string.match(entry, '^%d+')) or 0) <= now then rosters.join(roster) end
 if newly then shorten_grace() end
-if takes_reports and tonumber(ARGV[REGISTRY_ENDS_WITH]) == redis.call('HLEN', KEYS[DAEMONS]) then
+
+-- Names and reports by turns. In a grace period, entries of the old data are left to the rosters. If the registry may lack a
+-- daemon, or an older daemon may have left a minimum hold, the list has one that never reports.
+local function list_entries()
+  local entries, suffix = {}, ' ' .. opening
+  local written_here = grace > cautious and string.match(opening, '^%d+') * 1000 + 2 * span + 2 * PAUSE or 0
+  registration.visit_entries(cautious, function(name, holds_until, word)
+    local report = grace > cautious and string.sub(word, -#suffix) == suffix and string.sub(word, 1, -#suffix - 1)
+    if report or holds_until >= written_here then entries[#entries + 1], entries[#entries + 2] = name, report or '' end
+  end)
+  if math.max(roster.partial_until, roster.mixed_until) > cautious or registration.is_of_shard() and roster.stable_at > now then
+    entries[#entries + 1], entries[#entries + 2] = '?', ''
+  end
+  return entries
+end
+
+if takes_reports and ARGV[REGISTRY_ENDS_WITH] ~= '0' and 2 * ARGV[REGISTRY_ENDS_WITH] == #list_entries() then
   roster.protected, grace = math.max(roster.protected, grace), 0
   redis.call('HSET', state_key, STATE_GRACE, '0', STATE_PROTECTED, string.format(INT, roster.protected), STATE_AWAITED, '')
 elseif takes_reports and ARGV[REGISTRY_AWAITED] ~= '' then
@@ -112,24 +128,11 @@ if early and grace <= cautious then -- earlier releases read the field without l
   early = nil
   redis.call('HSET', state_key, STATE_EARLY, '')
 end
-
--- Names and reports by turns. If the registry may lack a daemon, the list has one that never reports.
-local function list_entries()
-  local entries, suffix = {}, ' ' .. opening
-  registration.visit_entries(cautious, function(name, _, word)
-    local report = grace > cautious and string.sub(word, -#suffix) == suffix and string.sub(word, 1, -#suffix - 1)
-    entries[#entries + 1], entries[#entries + 2] = name, report or ''
-  end)
-  local partial_until, stable_at = unpack(redis.call('HMGET', state_key, STATE_PARTIAL, SHARD_FIELD_STABLE_AT))
-  if (tonumber(partial_until) or 0) > cautious or registration.is_of_shard() and (tonumber(stable_at) or math.huge) > now then
-    entries[#entries + 1], entries[#entries + 2] = '?', ''
-  end
-  return entries
-end
-
 if grace <= cautious then
   local confirms = tonumber(ARGV[REGISTRY_CONFIRMS])
-  roster.keeps = ARGV[REGISTRY_KEEPS] == YES and rosters.take_seat(roster, life, now, cautious)
+  -- Seats would only delay older daemons.
+  roster.keeps = ARGV[REGISTRY_KEEPS] == YES and roster.mixed_until <= cautious
+    and rosters.take_seat(roster, life, ARGV[REGISTRY_HAS_KEPT] ~= YES, now, cautious)
   roster.is_new = roster.keeps or ARGV[REGISTRY_READS] == YES
   if roster.is_new then roster.number, roster.entries = roster.number + 1, list_entries() end
   if roster.is_new or confirms > roster.confirmed then

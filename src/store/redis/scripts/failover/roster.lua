@@ -4,15 +4,18 @@
 
 -- Reads the roster's fields. Those of an earlier opening count as empty.
 local function read(opening)
-  local text, token, kept, protected, awaited = unpack(redis.call('HMGET', KEYS[STATE], STATE_ROSTER, STATE_TOKEN, STATE_KEPT,
-    STATE_PROTECTED, STATE_AWAITED))
+  local text, token, kept, protected, awaited, partial_until, mixed_until, stable_at = unpack(redis.call('HMGET', KEYS[STATE],
+    STATE_ROSTER, STATE_TOKEN, STATE_KEPT, STATE_PROTECTED, STATE_AWAITED, STATE_PARTIAL, STATE_MIXED_UNTIL,
+    SHARD_FIELD_STABLE_AT))
   local of, number, confirmed, wanted, seats = string.match(text or '', '^(%S+) (%d+) (%d+) (%d+)(.*)$')
   if of ~= opening then number, confirmed, wanted, seats = 0, 0, 0, '' end
   local kept_at, kept_until = string.match(kept or '', '^(%d+) (%d+)$')
   token = tonumber(token) or 0
   local roster = {opening = opening, number = tonumber(number), confirmed = tonumber(confirmed), wanted = tonumber(wanted),
     seats = {}, token = token >= 0 and token <= MAX_TOKEN and token or 0, kept_at = tonumber(kept_at) or 0,
-    kept_until = tonumber(kept_until) or 0, protected = tonumber(protected) or 0, awaited = awaited or ''}
+    kept_until = tonumber(kept_until) or 0, protected = tonumber(protected) or 0, awaited = awaited or '',
+    partial_until = tonumber(partial_until) or 0, mixed_until = tonumber(mixed_until) or 0,
+    stable_at = tonumber(stable_at) or math.huge}
   for ends, name in string.gmatch(seats, ' (%d+) (%S+)') do
     roster.seats[#roster.seats + 1] = {ends = tonumber(ends), name = name}
   end
@@ -46,10 +49,13 @@ local function vacate(roster, name, cautious)
   end
 end
 
--- Returns whether the daemon has a seat. Two would do, and the third stands in for one that leaves.
-local function take_seat(roster, name, now, cautious)
+-- Returns whether the daemon has a seat. Two would do, and the third stands in for one that leaves. A daemon gets its
+-- `first` seat only if it can call keepers, and not beside a dead one: that may be its own predecessor.
+local function take_seat(roster, name, first, now, cautious)
   vacate(roster, name, cautious)
   if #roster.seats >= 3 then return false end
+  local listeners = first and redis.pcall('PUBLISH', KEYS[STATE], '')
+  if type(listeners) == 'table' or listeners == 0 and roster.seats[1] then return false end
   local position = 1
   while roster.seats[position] and roster.seats[position].ends > now + SEAT_TERM do position = position + 1 end
   table.insert(roster.seats, position, {ends = now + SEAT_TERM, name = name})
