@@ -68,6 +68,7 @@
 // The server. A seat lasts one tick.
 byte grace, record, protected, seats, confirmed, reported, vouched, here;
 byte registry;
+bit fenced;    // the record has the epoch of the client's last move
 bit declared;  // a minimum hold
 // The daemons. `before`: it has opened the previous history. `asked`: its last reset has no response.
 byte members, keepers, before, asked, remembers, gone, knows_minimum;
@@ -85,7 +86,7 @@ inline promise(length) {
   valid = (via == ME -> larger(valid, length) : length);
   via = ME;
   only(!spent || grace > 0, promised[d] = larger(promised[d], length));
-  only(MOVES, remembers = remembers | ME)
+  only(MOVES, remembers = remembers | ME; fenced = 1)
 }
 
 inline forget_roster() {
@@ -150,7 +151,7 @@ end:
        printf("%d releases, and a minimum hold remains\n", d);
        via = 0; promised[d] = 0; remembers = remembers & ~ME; knows_minimum = knows_minimum | ME }
   // The server does not know that the client has moved, if that was lost.
-  :: d_step { MOVES && (here & remembers & ME) && via != 0 && !(here & via) && record > 0 && (protected == 0 || !has(PROTECTION)) ->
+  :: d_step { MOVES && (here & remembers & ME) && via != 0 && via != ME && !fenced && record > 0 && (protected == 0 || !has(PROTECTION)) ->
        printf("%d times the session out\n", d); record = 0 }
   :: d_step { SIGNOFF && (here & ME) && grace == 0 && !spent ->
        printf("%d signs off\n", d);
@@ -164,6 +165,7 @@ end:
        printf("%d restores and reports\n", d);
        only(promised[d] > 0 && has(EXTENSION), promised[d] = larger(promised[d], grace));
        record = larger(record, promised[d]);
+       only(MOVES && via == ME, fenced = 1);
        reported = reported | ME; vouched = vouched | (keepers & ME) }
   // The code also waits for daemons that are only in the new registry.
   :: d_step { (reported & ME) && grace > 0 && roster[d] != 0 && (roster[d] & ~reported) == 0 &&
@@ -188,7 +190,7 @@ inline lose(keeps_data) {
     stale[i] = 0
   };
   i = 0;
-  only(!keeps_data, record = 0; declared = 0);
+  only(!keeps_data, record = 0; declared = 0; fenced = 0);
   before = here; registry = 0;
   grace = L; protected = (MOVES -> L : 0); here = 0; seats = 0; confirmed = 0; reported = 0; vouched = 0; members = 0
 }
@@ -198,7 +200,7 @@ active proctype world() {
   :: d_step { printf("tick\n");
        only(grace > 0, grace--); only(record > 0, record--); only(valid > 0, valid--); only(protected > 0, protected--);
        only(old_reach > 0, old_reach--);
-       only(valid == 0, via = 0; knows_minimum = 0; declared = 0);
+       only(valid == 0, via = 0; fenced = 0; knows_minimum = 0; declared = 0);
        only(grace == 0, end_grace());
        seats = 0;
        // A keeper judges its seat when it opens the next history.
