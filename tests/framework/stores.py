@@ -116,19 +116,19 @@ class _Redises(SharedStore):
         return sum(node.client.info("commandstats").get("cmdstat_script|load", {}).get("calls", 0) for node in self.primaries())
 
 
-def _redis_options(setup: Setup) -> tuple[object, ...]:
+def redis_options(setup: Setup) -> tuple[object, ...]:
     if not setup.production:
         return ()
     account = re.search(r"^ACL SETUSER (holdfast .*)", (ROOT / "docs/stores/redis.md").read_text(), re.MULTILINE)[1]
     return "--repl-diskless-sync-delay", 5, "--user", *account.split()
 
 
-def _redis_url(setup: Setup, url: str) -> str:
+def redis_url(setup: Setup, url: str) -> str:
     return url.replace("://", "://holdfast:PASSWORD@") if setup.production else url
 
 
 def _start_redis(stack: ExitStack, folder: str, setup: Setup, zone: int) -> RedisNode:
-    node = stack.enter_context(RedisNode(folder, *_redis_options(setup)))
+    node = stack.enter_context(RedisNode(folder, *redis_options(setup)))
     node.env = setup.zones.place(zone, node.port)
     return node.start()
 
@@ -145,7 +145,7 @@ class Redis(_Redises):
 
     def __init__(self, stack: ExitStack, folder: str, setup: Setup) -> None:
         self._node = _start_redis(stack, folder, setup, 0)
-        self.url = _redis_url(setup, self._node.url)
+        self.url = redis_url(setup, self._node.url)
 
     def primaries(self) -> list[RedisNode]:
         return [self._node]
@@ -154,11 +154,11 @@ class Redis(_Redises):
 class Sentinel(_Redises):
     def __init__(self, stack: ExitStack, folder: str, setup: Setup) -> None:
         self._production = setup.production
-        size = ({"replicas": 2, "sentinels": 3, "failover_timeout_ms": 180_000, "options": _redis_options(setup)} if setup.production
+        size = ({"replicas": 2, "sentinels": 3, "failover_timeout_ms": 180_000, "options": redis_options(setup)} if setup.production
                 else {"sentinels": 2 if setup.redundant else 1})
         self._group = stack.enter_context(closing(SentinelGroup(folder, down_after_ms=30_000, zones=setup.zones, **size)))
         self.sentinels = self._group.sentinels
-        self.url = _redis_url(setup, self._group.url)
+        self.url = redis_url(setup, self._group.url)
 
     def primaries(self) -> list[RedisNode]:
         return [self._group.nodes[self._group.primary()]]
@@ -189,12 +189,12 @@ class Sentinel(_Redises):
 class Cluster(_Redises):
     def __init__(self, stack: ExitStack, folder: str, setup: Setup) -> None:
         self._production = setup.production
-        defaults = ("--cluster-node-timeout", 15_000, "--cluster-require-full-coverage", "yes", *_redis_options(setup))
+        defaults = ("--cluster-node-timeout", 15_000, "--cluster-require-full-coverage", "yes", *redis_options(setup))
         self._cluster = cluster = stack.enter_context(closing(RedisCluster(folder, *defaults if setup.production else (), zones=setup.zones)))
         self._slot = cluster.slot_of(KEY)
         self._primary = cluster.owner_of(self._slot)
         self._replica = cluster.replica_of(self._primary)
-        self.url = _redis_url(setup, cluster.url.replace("//", f"//127.0.0.1:{self._replica},"))
+        self.url = redis_url(setup, cluster.url.replace("//", f"//127.0.0.1:{self._replica},"))
 
     def primaries(self) -> list[RedisNode]:
         return [self._cluster.nodes[self._primary]]
@@ -219,7 +219,7 @@ class Cluster(_Redises):
 class Redlock(_Redises):
     def __init__(self, stack: ExitStack, folder: str, setup: Setup) -> None:
         self._nodes = [_start_redis(stack, folder, setup, zone) for zone in range(3)]
-        self.url = _redis_url(setup, store_url(self._nodes))
+        self.url = redis_url(setup, store_url(self._nodes))
 
     def primaries(self) -> list[RedisNode]:
         return self._nodes

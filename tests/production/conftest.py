@@ -7,8 +7,11 @@ import pytest
 
 from framework.daemon import Daemon
 from framework.stores import STORES, Setup
-from framework.waiting import FIRST_START_TIMEOUT
+from framework.waiting import FIRST_START_TIMEOUT, TIMEOUT, boot_now, boot_to, until
 from framework.zones import Zones
+
+MAX_LEASE = 60
+RENEWAL = 10
 
 
 @pytest.fixture
@@ -37,6 +40,27 @@ def start_daemon(stack):
 def report(record_property):
     """report(subject, **figures) adds a line to the table, also if the case then fails."""
     return lambda subject, **figures: record_property(subject, figures)
+
+
+@pytest.fixture
+def compare(report):
+    """Runs the order services on Holdfast and on the plain lock through `operation()`. Returns the figures of both."""
+    def run(ours, plain, operation):
+        until(lambda: ours.runs_every_job() and plain.runs_every_job(), TIMEOUT, "the jobs run")
+
+        operation()
+        over_at = boot_now()
+        until(lambda: ours.has_order_since(over_at) and plain.has_order_since(over_at), MAX_LEASE + TIMEOUT, "orders are handled again")
+        boot_to(boot_now() + RENEWAL + 5)  # by then, each holder has found out whether it still holds
+        until(lambda: ours.runs_every_job() and plain.runs_every_job(), TIMEOUT, "the jobs run again")
+
+        for name, service in (("Holdfast", ours), ("redis-py", plain)):
+            service.stop()
+            report(name, **service.figures()._asdict())
+        assert ours.tokens_increase()
+        return ours.figures(), plain.figures()
+
+    return run
 
 
 def pytest_terminal_summary(terminalreporter):

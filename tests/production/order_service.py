@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""order_service.py holdfast ADDRESS | redis-py NAME SENTINEL_PORT...
+"""order_service.py holdfast ADDRESS | redis-py NAME SENTINEL_PORT... | redis-py-direct PORT...
 
 One instance of an order service, with either lock at its defaults. It handles short orders, and competes for a few jobs
 that run for as long as they hold their lock. It prints a line of JSON when work begins and ends, and exits when its
@@ -12,6 +12,7 @@ import random
 import sys
 import threading
 import time
+from functools import partial
 
 import holdfast
 import redis
@@ -23,6 +24,7 @@ ORDER_SECONDS = 0.02
 # Holdfast's defaults, for the plain lock.
 LEASE = 30
 RENEWAL = 10
+TAG = "{fleet}"  # in a Cluster, all keys are on one shard, so no other hides its pause
 
 stop = threading.Event()
 printing = threading.Lock()
@@ -49,11 +51,22 @@ class HoldfastLocks:
             lock.release()
 
 
+class PrimaryAmong(redis.sentinel.Sentinel):
+    """Finds the primary by asking the servers themselves: a single one, or the members of a Cluster's shard."""
+
+    def discover_master(self, _name: str) -> tuple[str, int]:
+        for server in self.sentinels:
+            with contextlib.suppress(redis.RedisError):
+                if server.info("replication")["role"] == "master":
+                    return "127.0.0.1", server.get_connection_kwargs()["port"]
+        raise redis.sentinel.MasterNotFoundError
+
+
 class PlainLocks:
     """redis-py's lock, used with care: the holder renews it, retries, and stops when its lease has run out."""
 
-    def __init__(self, name, *ports):
-        sentinels = redis.sentinel.Sentinel([("127.0.0.1", int(port)) for port in ports], socket_timeout=1)
+    def __init__(self, finder, name, *ports):
+        sentinels = finder([("127.0.0.1", int(port)) for port in ports], socket_timeout=1)
         self._primary = sentinels.master_for(name)
 
     @contextlib.contextmanager
@@ -77,6 +90,7 @@ class PlainLocks:
             acquired = lock.acquire(blocking=False)
         except redis.RedisError:
             acquired = False
+            self._primary.connection_pool.disconnect(inuse_connections=False)  # a demoted Cluster node keeps them open
         yield is_held if acquired else None, None
         if acquired:
             with contextlib.suppress(redis.RedisError):
@@ -102,18 +116,19 @@ def work(locks, key, seconds):
 
 def handle_orders(locks):
     while not stop.wait(0.1):
-        work(locks, f"order:{random.randrange(ORDERS)}", ORDER_SECONDS)
+        work(locks, f"order:{random.randrange(ORDERS)}{TAG}", ORDER_SECONDS)
 
 
 def run_job(locks, number):
     # Their renewals are spread over one interval, so that a fault meets each phase of it.
     stop.wait(number * RENEWAL / JOBS)
     while not stop.wait(0.1):
-        work(locks, f"job:{number}", float("inf"))
+        work(locks, f"job:{number}{TAG}", float("inf"))
 
 
 def main(kind, *arguments):
-    locks = {"holdfast": HoldfastLocks, "redis-py": PlainLocks}[kind](*arguments)
+    locks = {"holdfast": HoldfastLocks, "redis-py": partial(PlainLocks, redis.sentinel.Sentinel),
+             "redis-py-direct": partial(PlainLocks, PrimaryAmong, "")}[kind](*arguments)
     threads = [threading.Thread(target=handle_orders, args=[locks]) for _ in range(2)]
     threads += [threading.Thread(target=run_job, args=[locks, number]) for number in range(JOBS)]
     for thread in threads:

@@ -28,15 +28,17 @@ class Figures(NamedTuple):
 
 class Orders:
     @classmethod
-    def on_holdfast(cls, stack, zones, url):
-        """An instance and its daemon in each zone, with default settings."""
-        daemons = [stack.enter_context(Daemon(url, env=zones.link(zone, distance).env, within=FIRST_START_TIMEOUT))
+    def on_holdfast(cls, stack, zones, url, *flags):
+        """An instance and its daemon in each zone, with default settings apart from `flags`."""
+        daemons = [stack.enter_context(Daemon(url, *flags, env=zones.link(zone, distance).env, within=FIRST_START_TIMEOUT))
                    for zone, distance in enumerate(DISTANCES)]
         return cls(stack, [(("holdfast", daemon.address), {}) for daemon in daemons])
 
     @classmethod
-    def on_redis_py(cls, stack, zones, sentinels):
-        return cls(stack, [(("redis-py", NAME, *sentinels), zones.link(zone, distance).env) for zone, distance in enumerate(DISTANCES)])
+    def on_redis_py(cls, stack, zones, sentinels=(), servers=()):
+        """Takes the ports of the sentinels, or of the servers that can be the primary."""
+        words = ("redis-py", NAME, *sentinels) if sentinels else ("redis-py-direct", *servers)
+        return cls(stack, [(words, zones.link(zone, distance).env) for zone, distance in enumerate(DISTANCES)])
 
     def __init__(self, stack, instances):
         library = {"PYTHONPATH": str(ROOT / "client/python/src")}

@@ -7,7 +7,7 @@ import redis
 from framework.raw_session import RawSession
 from framework.sentinel_group import NAME
 from framework.unary_client import UnaryClient
-from framework.waiting import TIMEOUT, boot_now, boot_to, stays, until
+from framework.waiting import TIMEOUT, boot_now, boot_to, stays
 from orders import Orders
 
 MAX_LEASE = 60
@@ -17,25 +17,13 @@ ELECTION_TIMEOUT = 360 + 2 * TIMEOUT  # a split vote is repeated after 6 minutes
 
 
 @pytest.fixture
-def run_orders(stack, zones, start_store, report):
+def run_orders(stack, zones, start_store, compare):
     """Runs both services through the store's fault of that name. Returns the figures of Holdfast and of the plain lock."""
     def run(fault):
         store = start_store("sentinel")
         ours = Orders.on_holdfast(stack, zones, store.url)
         plain = Orders.on_redis_py(stack, zones, store.sentinels)
-        until(lambda: ours.runs_every_job() and plain.runs_every_job(), TIMEOUT, "the jobs run")
-
-        getattr(store, fault)()
-        over_at = boot_now()
-        until(lambda: ours.has_order_since(over_at) and plain.has_order_since(over_at), MAX_LEASE + TIMEOUT, "orders are handled again")
-        boot_to(boot_now() + RENEWAL + 5)  # by then, each holder has found out whether it still holds
-        until(lambda: ours.runs_every_job() and plain.runs_every_job(), TIMEOUT, "the jobs run again")
-
-        for name, service in (("Holdfast", ours), ("redis-py", plain)):
-            service.stop()
-            report(name, **service.figures()._asdict())
-        assert ours.tokens_increase()
-        return ours.figures(), plain.figures()
+        return compare(ours, plain, getattr(store, fault))
 
     return run
 
@@ -49,6 +37,7 @@ def test_a_crash_of_the_primary_gives_no_overlap(run_orders):
 def test_lost_data_gives_an_overlap_only_with_the_plain_lock(run_orders):
     ours, plain = run_orders("lose_data")
     assert (ours.overlaps, ours.lost_locks) == (0, 0)
+    assert ours.seconds_without_grants < MAX_LEASE / 4, "the roster ends the grace period"
     assert plain.overlaps > 0 and plain.lost_locks > 0
 
 
