@@ -272,7 +272,8 @@ absl::StatusOr<std::unique_ptr<Store>> MakePostgres(const StoreOptions& options,
                              .max_lease = options.max_lease,
                              .required_standbys = options.acked_replicas,
                              .log_info = [](const std::string& message) { LogInfo(message); },
-                             .log_warning = [](const std::string& message) { LogWarn(message); }},
+                             .log_warning = [](const std::string& message) { LogWarn(message); },
+                             .uses_roster = options.uses_roster},
                             loop);
   }
   return MakeOver(std::move(service), options, loop, parts);

@@ -59,7 +59,7 @@ void Roster::OnResponse(Response response, BootTime dated, BootTime now) {
   has_kept_ = has_kept_ || response.keeps;
   lost_roster_ = {};
   if (confirmed_ >= wanted_) all_members_at_ = std::max(all_members_at_, dated);
-  if (response.number <= roster_.number) return;
+  if (response.number == 0 || response.number < roster_.number) return;
   roster_.number = response.number;
   roster_.names.clear();
   for (Entry& entry : response.entries) roster_.names.push_back(std::move(entry.name));

@@ -29,6 +29,9 @@
 
 namespace holdfast {
 
+inline constexpr char kUnconfirmedDaemon[] =
+    "this daemon is new, and no other daemon has confirmed it yet";
+
 class Roster {
  public:
   // How long a seat lasts. That is about the outage which a lock with the default lease survives.
@@ -84,6 +87,8 @@ class Roster {
 
   bool takes_part() const { return takes_part_; }
   bool is_member() const { return is_member_; }
+  // Whether its seat was still live when it found the current history.
+  bool vouches() const { return vouches_; }
   // When a daemon that waits is a member at the latest.
   BootTime member_by() const { return joined_ + kLongestTerm; }
   BootTime joined() const { return joined_; }

@@ -22,6 +22,7 @@ struct PostgresServiceOptions {
   size_t required_standbys = 0;
   std::function<void(const std::string&)> log_info = nullptr;
   std::function<void(const std::string&)> log_warning = nullptr;
+  bool uses_roster = false;  // it takes a seat (src/store/roster.h)
 };
 
 }  // namespace holdfast

@@ -10,6 +10,7 @@
 #include "src/base/limits.h"
 #include "src/store/postgres/exchange.h"
 #include "src/store/postgres/primary_link.h"
+#include "src/store/postgres/roster_duty.h"
 #include "src/store/postgres/schema.h"
 #include "src/store/reconnector.h"
 #include "src/store/uv_timer.h"
@@ -85,7 +86,11 @@ std::string PinQuery(bool waits) {
 class PostgresService final : public versioned::RecordService, private PrimaryLink::Listener {
  public:
   PostgresService(PostgresUrl url, const PostgresServiceOptions& options, uv_loop_t* loop)
-      : url_(std::move(url)), options_(options), loop_(loop), link_(&url_, &options_, loop, this) {}
+      : url_(std::move(url)),
+        options_(options),
+        loop_(loop),
+        link_(&url_, &options_, loop, this),
+        roster_(&link_.registration(), options.max_lease, options.uses_roster) {}
 
   absl::Status Start(versioned::ServiceListener* listener) override;
   void Commit(versioned::Change change, OnReply on_reply) override {
@@ -125,6 +130,7 @@ class PostgresService final : public versioned::RecordService, private PrimaryLi
   struct Query {
     Statement statement;
     OnRows on_rows;
+    bool is_required = false;  // an error ends the connection
   };
   // The statements of one round trip: these batches, and then the first of `queries_`.
   struct Round {
@@ -145,6 +151,9 @@ class PostgresService final : public versioned::RecordService, private PrimaryLi
   void OnNotification() override;
 
   void GoUp();
+  void ReportUp();
+  void CallRoster(bool is_first);
+  void ArmRoster();
   void FailIfDown();
   void FailAll();
   Round NextRound() const;
@@ -159,12 +168,14 @@ class PostgresService final : public versioned::RecordService, private PrimaryLi
   uv_loop_t* const loop_;
   versioned::ServiceListener* listener_ = nullptr;
   PrimaryLink link_;
+  RosterDuty roster_;
   std::unique_ptr<Exchange> exchange_;
   std::deque<Query> queries_;
   std::unique_ptr<UvTimer> timer_;  // for going up, or for the next poll
   // Fails the requests that are made while the service is down.
   std::unique_ptr<UvTimer> fail_timer_;
   std::unique_ptr<UvTimer> gathering_;
+  std::unique_ptr<UvTimer> roster_timer_;
 
   bool up_ = false;
   std::string why_down_ = "there is no connection";
@@ -188,6 +199,7 @@ absl::Status PostgresService::Start(versioned::ServiceListener* listener) {
   timer_ = std::make_unique<UvTimer>(loop_, [this] { OnTimer(); });
   fail_timer_ = std::make_unique<UvTimer>(loop_, [this] { FailAll(); });
   gathering_ = std::make_unique<UvTimer>(loop_, [this] { Flush(); });
+  roster_timer_ = std::make_unique<UvTimer>(loop_, [this] { CallRoster(/*is_first=*/false); });
   link_.Start();
   return absl::OkStatus();
 }
@@ -198,12 +210,14 @@ void PostgresService::Stop() {
   timer_ = nullptr;
   fail_timer_ = nullptr;
   gathering_ = nullptr;
+  roster_timer_ = nullptr;
 }
 
 void PostgresService::OnConnected(bool data_lost, bool must_wait) {
   round_trip_ = took_ = {};
   data_lost_ = data_lost_ || data_lost;
   last_write_ = Now();
+  roster_.OnRegistered(Now());
   if (must_wait) usable_at_ = Now() + kJoinDelay;
   if (Now() < usable_at_) return timer_->Start(usable_at_ - Now());
   GoUp();
@@ -220,6 +234,33 @@ void PostgresService::GoUp() {
                                     : " refuses LISTEN",
         "; waiters poll every ", absl::FormatDuration(kBusyPoll)));
   }
+  link_.registration().has_roster ? CallRoster(/*is_first=*/true) : ReportUp();
+}
+
+void PostgresService::CallRoster(bool is_first) {
+  const auto on_rows = [this, is_first](const absl::StatusOr<Rows>& rows) {
+    if (!rows.ok()) return roster_.OnFailure(Now());
+    const std::optional<std::string> warning = roster_.OnResponse(*rows, Now());
+    if (warning.has_value() && options_.log_warning != nullptr) options_.log_warning(*warning);
+    if (!is_first) return listener_->OnUnconfirmed(roster_.unconfirmed_until());
+    listener_->OnProtected(rows->Int("protects"),
+                           Now() + absl::Milliseconds(rows->Int("protected_ms")));
+    ReportUp();
+  };
+  queries_.push_back({roster_.TakeCall(url_.schema, options_.wall_clock->UnixMillis(), Now()),
+                      on_rows,
+                      /*is_required=*/is_first});
+  Flush();
+}
+
+void PostgresService::ArmRoster() {
+  const BootTime next = roster_.NextCall();
+  if (up_ && !next.is_infinite())
+    roster_timer_->Start(std::max(next - Now(), absl::ZeroDuration()));
+}
+
+void PostgresService::ReportUp() {
+  listener_->OnUnconfirmed(roster_.unconfirmed_until());
   if (std::exchange(data_lost_, false)) {
     listener_->OnDataLost(
         "has failed over or was restored, and may have lost locks. Grants pause for --max-lease");
@@ -236,6 +277,7 @@ void PostgresService::OnDisconnected(const std::string& why) {
   listening_ = false;
   FailAll();
   timer_->Stop();
+  roster_timer_->Stop();
   if (!known) listener_->OnServiceDown(why);
 }
 
@@ -286,7 +328,8 @@ void PostgresService::OnResults(const std::vector<absl::StatusOr<Rows>>& results
     if (results[i].ok()) continue;
     const StoreFailure failure = FailureOf(results[i].status());
     if (failure.kind == StoreFailureKind::kUnreachable ||
-        (i < batches.size() && !exchange_->can_refuse(batches[i]))) {
+        (i < batches.size() ? !exchange_->can_refuse(batches[i])
+                            : queries_[i - batches.size()].is_required)) {
       return link_.Disconnect(failure.message);
     }
   }
@@ -303,6 +346,7 @@ void PostgresService::OnResults(const std::vector<absl::StatusOr<Rows>>& results
     query.on_rows(results[i]);
   }
   running_.reset();
+  ArmRoster();
   Flush();
 }
 

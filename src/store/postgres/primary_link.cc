@@ -29,7 +29,7 @@ PrimaryLink::PrimaryLink(const PostgresUrl* url, const PostgresServiceOptions* o
                     .max_pause = kLongestReconnectPause,
                     .random = options_.random},
                    UvAlarms(loop), machine_clock_, this) {
-  registration_.daemon = static_cast<int64_t>(options_.random() >> 1 | 1);
+  registration_.daemon = static_cast<int64_t>(options_.random() >> 2 << 1 | 2);
   registration_.max_lease_ms =
       absl::ToInt64Milliseconds(absl::Ceil(options_.max_lease, absl::Milliseconds(1)));
   registration_.required_standbys = static_cast<int64_t>(options_.required_standbys);

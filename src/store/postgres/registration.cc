@@ -119,7 +119,12 @@ absl::Status Register(const Attempt& attempt, Session& session) {
   known.synchronous = row->Bool("synchronous");
   session.intact = row->Bool("intact");
   session.must_wait = row->Bool("must_wait");
-  return absl::OkStatus();
+  known.has_roster = session.upgrade.ok();
+  if (known.has_roster) return absl::OkStatus();
+  // If the routines are upgraded after this, every keeper has seen this daemon join.
+  const absl::StatusOr<ServerFacts> later = ReadServerFacts(connection, schema, timeout);
+  known.has_roster = later.ok() && later->routines_version >= kRoutinesVersion;
+  return later.status();
 }
 
 absl::StatusOr<Session> OpenSessionAt(const Parameters& address, Attempt& attempt) {

@@ -26,7 +26,7 @@ KeyName KeyOfRow(absl::string_view name);
 // What a daemon remembers of its own writes. A new connection compares it with the server, to
 // detect lost data.
 struct Registration {
-  int64_t daemon = 0;  // this daemon's id
+  int64_t daemon = 0;  // this daemon's id; even, because those of older releases are odd
   int64_t max_lease_ms = 0;
   int64_t required_standbys = 0;
 
@@ -42,6 +42,7 @@ struct Registration {
   bool synchronous = false;  // commits have waited for a standby since before `acked`
   bool pooled = false;       // its connection keeps no session state
   bool notified = false;     // LISTEN works on it
+  bool has_roster = false;   // the server's routines include sql/roster.sql
 };
 
 // A connection on which the daemon has registered.

@@ -32,8 +32,8 @@ std::string Concatenated(std::initializer_list<std::string_view> files) {
 // PL/pgSQL that brings the schema to kRoutinesVersion. CREATE SCHEMA IF NOT EXISTS would need a
 // right on the database even if the schema exists.
 std::string Installation(const std::string& schema) {
-  const std::string routines =
-      Concatenated({sql::kAssertHeld, sql::kExchange, sql::kRecords, sql::kInbox, sql::kRegistry});
+  const std::string routines = Concatenated(
+      {sql::kAssertHeld, sql::kExchange, sql::kRecords, sql::kInbox, sql::kRoster, sql::kRegistry});
   std::vector<std::string> names;
   for (absl::string_view line : absl::StrSplit(routines, '\n')) {
     if (absl::ConsumePrefix(&line, "CREATE OR REPLACE FUNCTION holdfast.") ||
@@ -64,10 +64,16 @@ IF EXISTS (SELECT FROM pg_proc WHERE pronamespace = '$1'::regnamespace AND prona
            AND prosrc NOT LIKE '%.assert_held(namespace, key, token);%') THEN
   RAISE EXCEPTION 'rename the function $0.require_held, because Holdfast needs its name';
 END IF;
+IF installed < 4 AND EXISTS (SELECT FROM pg_proc WHERE pronamespace = '$1'::regnamespace AND proname = ANY ('{$4}')
+                             AND proname LIKE '%daemon_roster' AND prosrc !~ '!roster|[.]read_daemon_roster') THEN
+  RAISE EXCEPTION 'rename the routines $0.*_daemon_roster, because Holdfast needs their names';
+END IF;
 $6
 -- A superuser may run this, and the owner of the other routines must be able to upgrade again.
-EXECUTE format('ALTER FUNCTION $1.require_held OWNER TO %s',
-  (SELECT proowner::regrole FROM pg_proc WHERE oid = '$1.server_id()'::regprocedure));
+EXECUTE (SELECT string_agg(format('ALTER ROUTINE %s OWNER TO %s', added.oid::regprocedure, original.proowner::regrole), ';')
+  FROM pg_proc added JOIN pg_proc original USING (pronamespace)
+  WHERE original.oid = '$1.server_id()'::regprocedure AND added.proname = ANY ('{$4}')
+    AND added.proname ~ 'require_held|daemon_roster');
 COMMENT ON FUNCTION $1.server_id() IS 'Holdfast routines $3';
 END IF;
 IF installed = 0 THEN

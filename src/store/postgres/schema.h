@@ -16,7 +16,7 @@ inline constexpr int64_t kSchemaVersion = 1;
 // The version of the functions and procedures, which daemons of all releases with that schema
 // version can call. It is stored as a comment, because no table can be altered without blocking
 // running daemons.
-inline constexpr int64_t kRoutinesVersion = 3;
+inline constexpr int64_t kRoutinesVersion = 4;
 
 // Puts `schema` in the place of each "holdfast." in `sql`.
 std::string InSchema(absl::string_view sql, const std::string& schema);

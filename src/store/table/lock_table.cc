@@ -114,6 +114,7 @@ Result LockTable::Do(const ReleaseOp& op, BootTime now) {
     news_.Ended(EndOfRelease(op.kind), ref.name, *record, *found, LossReason::kSessionClosed);
     BootTime until = op.kind == ReleaseKind::kUndo ? BootTime() : found->min_until;
     if (op.kind == ReleaseKind::kAll) until = std::max(until, now + found->release_delay);
+    if (op.timed_out) until = std::max(until, ProtectionOf(*record, *found));
     kept_until = EndHold(*record, index, until, now);
   } else {
     ReleaseOneCount(record->holds.Change(index), op);
@@ -295,12 +296,17 @@ KeyRecord* LockTable::ExpireAndFind(const KeyName& name, BootTime now) {
     const HoldRecord& hold = record.holds[i];
     if (hold.deadline > now) continue;
     news_.Ended(KeyNews::Kind::kLost, name, record, hold);
-    EndHold(record, i, EndOf(hold), now);
+    EndHold(record, i, std::max(EndOf(hold), ProtectionOf(record, hold)), now);
   }
   std::erase_if(record.kept_permits, [&](BootTime kept) { return kept <= now; });
   EndChange(name, now, /*permit_freed=*/RulesOf(record.mode).limited);
   const auto left = entries_.find(name);
   return left != entries_.end() ? &left->second->record : nullptr;
+}
+
+BootTime LockTable::ProtectionOf(const KeyRecord& record, const HoldRecord& hold) const {
+  const int64_t token = RulesOf(record.mode).limited ? hold.number : record.token;
+  return token < protected_token_ ? protected_until_ : BootTime();
 }
 
 KeyRecord& LockTable::BeginChange(const KeyName& name) {

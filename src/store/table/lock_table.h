@@ -65,6 +65,11 @@ class LockTable {
   // serves PostgreSQL, where an application's open transaction can pin a key: keep it from getting
   // a new owner.
   void SetPinned(absl::Duration retry_in) { pinned_for_ = retry_in; }
+  // A hold with a token below `token` keeps its key until that time if it expires or times out.
+  void SetProtected(int64_t token, BootTime until) {
+    protected_token_ = token;
+    protected_until_ = until;
+  }
 
   // Drops the expired holds of at most `max` keys, and returns the number of keys.
   size_t DropExpired(BootTime now, size_t max);
@@ -164,10 +169,14 @@ class LockTable {
   void Index(const KeyName& name, Entry& entry);
   std::optional<StoreFailure> CheckHoldLimits(const KeyRecord* record, const AcquireOp& op) const;
 
+  BootTime ProtectionOf(const KeyRecord& record, const HoldRecord& hold) const;
+
   TokenSource* const tokens_;
   TableObserver* const observer_;
   BootTime grace_until_;
   absl::Duration pinned_for_;
+  int64_t protected_token_ = 0;
+  BootTime protected_until_;
   Entries entries_;
   uint64_t last_number_ = 0;
   // The sorted keys, for ListOp. New keys are added in batches, because most are gone by then.

@@ -112,6 +112,11 @@ StoreReply ApplyOne(table::LockTable& table, const QueuedRequest& queued,
   if (MayReviveStaleHold(table, queued.request, context)) {
     return {queued.request.id, InGrace{context.grace_until - context.now}};
   }
+  const auto* const acquire = std::get_if<AcquireOp>(&queued.request.op);
+  if (context.roster.unconfirmed_until != BootTime() && acquire != nullptr &&
+      !acquire->is<operation::TakeOver>() && !acquire->is<operation::Reclaim>()) {
+    return {queued.request.id, InGrace{context.roster.UnconfirmedFor(context.now)}};
+  }
   if (!MustLeavePermit(table, queued.request, context)) {
     return table.Apply(queued.request, context.now, queued.followed);
   }
@@ -144,12 +149,18 @@ void ExtendClaims(const KeyState& before, BootTime now, BatchResult& result) {
 
 }  // namespace
 
+absl::Duration RosterLimits::UnconfirmedFor(BootTime now) const {
+  if (unconfirmed_until == BootTime()) return absl::ZeroDuration();
+  return std::max(unconfirmed_until - now, absl::Seconds(1));
+}
+
 BatchResult ApplyBatch(const KeyName& name, const KeyState& before,
                        absl::Span<const QueuedRequest> requests, const BatchContext& context) {
   BatchTokens tokens;
   table::LockTable table(&tokens);
   table.SetGrace(context.grace_until);
   table.SetPinned(context.pinned_for);
+  table.SetProtected(TokenOf(1, context.roster.protected_revision), context.roster.protected_until);
   if (context.wrong_type) table.MarkWrongType(name);
   table.Restore(name, before.record);
   RestoreWaitQueue(name, before, context, table.lines());

@@ -33,6 +33,16 @@ struct BatchResult {
   bool new_tokens = false;
 };
 
+// See ServiceListener::OnUnconfirmed and OnProtected.
+struct RosterLimits {
+  BootTime unconfirmed_until = {};
+  int64_t protected_revision = 0;
+  BootTime protected_until = {};
+
+  // Above zero for as long as the daemon is unconfirmed.
+  absl::Duration UnconfirmedFor(BootTime now) const;
+};
+
 struct BatchContext {
   BootTime now;
   const Moments& moments;   // of the old state
@@ -44,6 +54,7 @@ struct BatchContext {
   std::function<bool(const table::QueueEntry& waiter)> is_alive;
   bool reads_heartbeats = false;  // otherwise `is_alive` only assumes so
   absl::string_view daemon = {};  // this one
+  RosterLimits roster = {};
 };
 
 BatchResult ApplyBatch(const KeyName& name, const KeyState& before,

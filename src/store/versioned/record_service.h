@@ -128,6 +128,12 @@ class ServiceListener {
   // Comes right before OnServiceUp, from a service that detects losses by itself: what this daemon
   // wrote or saw may be gone. `why` is for the log.
   virtual void OnDataLost(const std::string& /*why*/) {}
+  // From a service with a roster (src/store/roster.h), before OnServiceUp and later. Until a call
+  // with BootTime(), this daemon may only resume, renew and release. `until` is an estimate.
+  virtual void OnUnconfirmed(BootTime /*until*/) {}
+  // From the same, before OnServiceUp. Holds from before `revision` may have been renewed in lost
+  // writes, so they keep their keys until that time unless their clients release them.
+  virtual void OnProtected(int64_t /*revision*/, BootTime /*until*/) {}
   // Every few seconds, from a service that calls OnRevision: the data has reached this revision.
   virtual void OnProgress(int64_t /*revision*/) {}
   // `detail` is for the log.

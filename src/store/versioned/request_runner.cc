@@ -232,7 +232,8 @@ void RequestRunner::Apply(KeyEntry& entry, BootTime now) {
                              .pinned_for = entry.pinned ? entry.pinned_retry : absl::ZeroDuration(),
                              .is_alive = is_alive,
                              .reads_heartbeats = heartbeats_.IsReading(now),
-                             .daemon = heartbeats_.own()};
+                             .daemon = heartbeats_.own(),
+                             .roster = roster_};
   entry.based_on = entry.version;
   entry.result = ApplyBatch(entry.name, entry.state, entry.running, context);
   if (DefersQueueing(entry, now)) {

@@ -65,6 +65,7 @@ class RequestRunner {
   // Returns the greatest revision that was seen so far, and starts again from `revision`.
   int64_t ExchangeRevision(int64_t revision) { return std::exchange(revision_, revision); }
   void set_grace_until(BootTime until) { grace_until_ = until; }
+  RosterLimits& roster() { return roster_; }
 
   // A key's events are published while this daemon or another one watches it.
   bool IsWatched(const KeyName& name) const;
@@ -116,6 +117,7 @@ class RequestRunner {
   uint64_t reads_ = 0;
   int64_t revision_ = 0;
   BootTime grace_until_;
+  RosterLimits roster_;
 };
 
 }  // namespace holdfast::versioned

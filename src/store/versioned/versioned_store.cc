@@ -11,6 +11,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
 #include "src/base/limits.h"
+#include "src/store/roster.h"
 #include "src/store/table/record_rules.h"
 #include "src/store/uv_alarm.h"
 #include "src/store/versioned/grace_record.h"
@@ -63,6 +64,8 @@ class VersionedStore final : public Store, public ServiceListener {
 
   void OnRevision(int64_t revision, bool replaced) override;
   void OnDataLost(const std::string& why) override;
+  void OnUnconfirmed(BootTime until) override;
+  void OnProtected(int64_t revision, BootTime until) override;
   void OnProgress(int64_t revision) override { progress_ = std::max(progress_, revision); }
   void OnServiceUp(const std::string& detail) override;
   void OnServiceDown(const std::string& detail) override;
@@ -108,6 +111,7 @@ class VersionedStore final : public Store, public ServiceListener {
   int64_t progress_ = 0;        // so that an idle daemon notices a restore too
   bool has_lost_data_ = false;  // and the listener has not been notified yet
   bool in_grace_ = false;       // as last reported to the listener
+  bool pauses_ = false;         // the same, for any cause
   std::vector<StoreRequest> pending_;
   size_t subscriptions_ = 0;
   // The keys in whose wait queues this daemon may have a waiter. It has no subscription to one that
@@ -263,6 +267,15 @@ void VersionedStore::OnDataLost(const std::string& why) {
   grace_.NoteLoss();
 }
 
+void VersionedStore::OnUnconfirmed(BootTime until) {
+  if (std::exchange(runner_.roster().unconfirmed_until, until) != until) ReportGrace();
+}
+
+void VersionedStore::OnProtected(int64_t revision, BootTime until) {
+  runner_.roster().protected_revision = revision;
+  runner_.roster().protected_until = until;
+}
+
 void VersionedStore::OnServiceUp(const std::string& detail) {
   if (!has_grace_periods_) return SetUp(detail);
   grace_.Watch([this, detail] { SetUp(detail); });
@@ -287,8 +300,11 @@ void VersionedStore::ReportGrace() {
     EmitStatus(StoreEvent::Kind::kForgot, kLostData);
   }
   if (was_in_grace && !in_grace) watch_.CatchUp();  // reclaims cause no events
-  if (in_grace || was_in_grace)
-    notifier_.Emit({StoreEvent::Kind::kGrace, {}, remaining, kLostData});
+  // To the engine, the wait for a confirmation is a grace period too.
+  const absl::Duration pause = std::max(remaining, runner_.roster().UnconfirmedFor(clock_->Now()));
+  if (std::exchange(pauses_, pause > absl::ZeroDuration()) || pauses_)
+    notifier_.Emit(
+        {StoreEvent::Kind::kGrace, {}, pause, pause > remaining ? kUnconfirmedDaemon : kLostData});
 }
 
 void VersionedStore::EndGrace() {

@@ -71,6 +71,10 @@ DECLARE
   me holdfast.daemons;
   here record;
   moved boolean;
+  roster jsonb;
+  found_incarnation bigint;
+  is_older boolean := p_daemon % 2 = 1;
+  length_ms bigint;
 BEGIN
   COMMIT;
   SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
@@ -109,7 +113,10 @@ BEGIN
     END;
   END IF;
 
+  roster := holdfast.read_daemon_roster(NULL);
+  found_incarnation := s.incarnation;
   IF moved THEN
+    roster := roster - 'keepers';
     s.parent := CASE WHEN s.storage = here.storage AND NOT holdfast.in_grace() THEN s.incarnation END;
     s.parent_last_join := s.last_join;
     s.awaited := ARRAY(SELECT id FROM holdfast.daemons d WHERE d.joined <> 0);
@@ -118,13 +125,25 @@ BEGIN
     IF s.storage IS NOT NULL AND (s.parent IS NULL OR p_required_standbys = 0
         OR EXISTS (SELECT FROM holdfast.daemons d WHERE d.joined <> 0 AND required_standbys = 0)) THEN
       PERFORM holdfast.begin_grace(s.incarnation, p_max_lease_ms);
+      IF s.parent IS NOT NULL AND (roster ->> 'taken')::integer >= 2 AND NOT p_synchronous THEN
+        SELECT convert_from(value, 'UTF8') INTO length_ms FROM holdfast.records WHERE name = holdfast.grace_name();
+        roster := roster || jsonb_build_object('keepers', '[]'::jsonb, 'protects', s.incarnation,
+          'protected_ms', length_ms, 'protected_until', holdfast.age_ms('epoch') + length_ms);
+      END IF;
     END IF;
   END IF;
 
   -- A missing row proves nothing: it may have lacked the daemon's last writes when it was removed.
   intact := p_incarnation = 0 OR (
     coalesce(me.serial >= p_acked, false) AND (p_incarnation = s.incarnation
-      OR (p_incarnation IS NOT DISTINCT FROM s.parent AND p_synchronous AND p_last_join <= s.parent_last_join)));
+      OR (p_incarnation IS NOT DISTINCT FROM s.parent AND p_last_join <= s.parent_last_join
+        AND (p_synchronous OR (roster ? 'keepers' AND NOT is_older)))));
+  IF p_incarnation <> s.incarnation AND p_daemon = ANY (s.awaited) AND roster ? 'keepers' AND NOT (intact AND p_synchronous) THEN
+    s.awaited := array_remove(s.awaited, 0::bigint) || 0::bigint;  -- stands for two keepers
+  END IF;
+  IF (is_older OR NOT intact) AND holdfast.in_grace() THEN
+    roster := roster - 'keepers';
+  END IF;
   IF intact AND s.parent IS NOT NULL AND p_daemon = ANY (s.awaited) THEN
     s.awaited := array_remove(s.awaited, p_daemon);
     IF cardinality(s.awaited) = 0 THEN
@@ -137,6 +156,14 @@ BEGIN
     s.parent := NULL;
     s.incarnation := nextval('holdfast.revisions');
     PERFORM holdfast.begin_grace(s.incarnation, p_max_lease_ms);
+    roster := roster - '{keepers,protects,protected_ms,protected_until}'::text[];
+  END IF;
+  IF is_older AND (roster ->> 'protected_until')::bigint > holdfast.age_ms('epoch') AND NOT holdfast.in_grace() THEN
+    RAISE EXCEPTION 'the server was promoted less than --max-lease ago, and a daemon older than 0.5.0 has to wait that long';
+  END IF;
+  -- Seats are left alone otherwise, because this call knows only one clock.
+  IF roster ? 'confirmed' AND (s.incarnation <> found_incarnation OR holdfast.in_grace()) THEN
+    PERFORM holdfast.write_daemon_roster(roster - 'seats');
   END IF;
 
   me.joined := coalesce(me.joined, 0);
@@ -167,6 +194,9 @@ BEGIN
   IF s.parent IS NOT NULL AND cardinality(s.awaited) = 0 THEN
     PERFORM holdfast.notify_watchers(p_daemon, ARRAY[holdfast.grace_name()]);
   END IF;
+  IF (roster ->> 'taken')::integer > 0 THEN
+    CALL holdfast.await_daemon_roster(p_daemon, me.joined);
+  END IF;
   incarnation := s.incarnation;
   timeline := here.timeline;
   joined := me.joined;
@@ -179,6 +209,9 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
   DELETE FROM holdfast.daemons
   WHERE id = p_daemon AND serial >= p_acked
     AND EXISTS (SELECT FROM holdfast.state WHERE incarnation = p_incarnation AND server = holdfast.server_id());
+  UPDATE holdfast.records
+  SET value = convert_to((convert_from(value, 'UTF8')::jsonb #- ARRAY['seats', p_daemon::text])::text, 'UTF8')
+  WHERE name = '!roster'::bytea || decode('00', 'hex') || 'state'::bytea;
 $$;
 
 -- Removes up to 5,000 expired records and the sessions of daemons that have been silent for 20 s, unless another
@@ -190,15 +223,19 @@ DECLARE
   earlier timestamptz := least(now(), to_timestamp(p_unix_ms / 1000.0));
   expired bytea[];
   forgotten bigint;
+  is_protected boolean;
 BEGIN
-  PERFORM FROM holdfast.state WHERE swept_at NOT BETWEEN now() - interval '4 s' AND now() + interval '4 s'
+  -- A pooler may have sent this call to a promoted server on which no daemon has registered yet.
+  PERFORM FROM holdfast.state
+  WHERE swept_at NOT BETWEEN now() - interval '4 s' AND now() + interval '4 s' AND server = holdfast.server_id()
   FOR UPDATE SKIP LOCKED;
   IF NOT FOUND THEN
     RETURN false;
   END IF;
   -- Whatever a crash brings back is removed again.
   PERFORM set_config('synchronous_commit', 'off', true);
-  expired := ARRAY(SELECT name FROM holdfast.records WHERE expires_at < earlier - interval '1 s'
+  is_protected := to_timestamp((holdfast.read_daemon_roster(NULL) ->> 'protected_until')::bigint / 1000.0) > earlier;
+  expired := ARRAY(SELECT name FROM holdfast.records WHERE expires_at < earlier - interval '1 s' AND is_protected IS NOT TRUE
     LIMIT 5000 FOR UPDATE SKIP LOCKED);
   DELETE FROM holdfast.records WHERE name = ANY (expired);
   PERFORM holdfast.notify_watchers(0, expired);

@@ -4,7 +4,7 @@
 CREATE SEQUENCE holdfast.revisions;
 
 -- One row for each key that is held or waited for. Namespaces that begin with "!" hold Holdfast's own
--- records: the fleet view, the history and the grace period. Only the primary key is indexed and half of
+-- records: the fleet view, the history, the roster and the grace period. Only the primary key is indexed and half of
 -- each page stays free, so updates are HOT. The table is small and changes fast, so it is vacuumed early.
 CREATE TABLE holdfast.records (
   name bytea PRIMARY KEY,        -- the namespace, a zero byte and the key
@@ -29,7 +29,7 @@ CREATE TABLE holdfast.state (
   -- Set after a promotion that may still turn out to have lost nothing:
   parent bigint,                             -- the incarnation before it
   parent_last_join bigint,                   -- last_join, as the standby had it
-  awaited bigint[],                          -- the daemons that have yet to confirm their writes
+  awaited bigint[],                          -- the daemons that have yet to confirm their writes; 0: the roster
   swept_at timestamptz NOT NULL DEFAULT '-infinity'
 );
 INSERT INTO holdfast.state (version) VALUES (1);

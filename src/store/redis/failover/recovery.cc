@@ -28,8 +28,6 @@ constexpr char kMissingReplica[] =
     "a replica that could be promoted does not know this daemon yet; the wait ends sooner only if "
     "that replica or a daemon that ran before responds";
 
-constexpr char kUnconfirmed[] = "this daemon is new, and no other daemon has confirmed it yet";
-
 std::string InstanceName(const Recovery::Settings& settings) {
   std::string daemon = settings.daemon_id;
   std::erase_if(daemon, [](char c) { return !absl::ascii_isgraph(static_cast<unsigned char>(c)); });
@@ -304,7 +302,8 @@ std::optional<Result> Recovery::Refusal(const StoreRequest& request, BootTime no
   // A member stands in for the holds of sessions only (session_leases.h).
   if (!duty_.is_member() &&
       (IsSessionless(request) || (acquire != nullptr && !acquire->passes_grace()))) {
-    if (acquire == nullptr) return StoreFailure{StoreFailureKind::kRefused, false, kUnconfirmed};
+    if (acquire == nullptr)
+      return StoreFailure{StoreFailureKind::kRefused, false, kUnconfirmedDaemon};
     return InGrace{std::max(duty_.Remaining(now), standing_.Remaining(now))};
   }
   if (acquire != nullptr) {
@@ -401,7 +400,7 @@ void Recovery::ReportGrace(const std::string& why, BootTime now) {
   if (reported && absl::AbsDuration(until - reported_grace_until_) < kGraceTolerance) return;
   reported_grace_until_ = until;
   effects_.emplace_back(SetTimer{Timer::kGrace, remaining});
-  const char* const own = !duty_.is_member()            ? kUnconfirmed
+  const char* const own = !duty_.is_member()            ? kUnconfirmedDaemon
                           : standing_.IsAnnouncing(now) ? kRaisedMaxLease
                                                         : kMissingReplica;
   effects_.emplace_back(GraceChanged{remaining, of_daemon > of_server ? own : why});
