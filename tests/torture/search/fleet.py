@@ -4,7 +4,7 @@ import math
 import signal
 import threading
 
-from framework.daemon import Daemon
+from framework.daemon import BIN, Daemon
 from framework.relay import Relay
 from framework.waiting import boot_now
 from schedule import NotApplicable, pick
@@ -27,7 +27,8 @@ class Member:
 
 
 class Fleet:
-    def __init__(self, url, lease, folder, timeline, options):
+    def __init__(self, url, lease, folder, timeline, options, older=None):
+        self._older = older
         self.url, self._lease, self._timeline, self._options = url, lease, timeline, options
         self.members = [Member(f"daemon{number}", folder) for number in range(SIZE)]
         self.quiet = Member("quiet", folder)  # like a sidecar that is seldom used, it learns little from the store's responses
@@ -82,6 +83,28 @@ class Fleet:
         self._timeline.after(seconds, resume)
         return f"{member.name} for {seconds} s"
 
+    def serve_alone(self, seconds, before, after):
+        """A new daemon runs between `before()` and `after(resume)` and dies, while all others are frozen."""
+        others, added = self.started(), pick([member for member in self.members if not member.lives], 0)
+        if any(member.busy for member in others):
+            raise NotApplicable
+        for member in others:
+            member.faults.append([boot_now(), math.inf, "pause"])
+            member.lives[-1].program.stop()
+        before()
+        self._start(added)
+        self._timeline.run(seconds)
+        added.faults.append([boot_now(), math.inf, "crash"])
+        added.lives[-1].kill()
+
+        def resume():
+            for member in others:
+                member.lives[-1].program.go_on()
+                self._end(member, "continues")
+            self._restart(added)
+
+        after(resume)
+
     def connections_break(self, choice):
         """Cuts the remote client's connections several times, so also during the next operation. The timeline stands still
         during some operations, so timers do it."""
@@ -122,7 +145,9 @@ class Fleet:
         self._end(member, "is back")
 
     def _start(self, member, *options):
+        # The first to join is older, and a restart is an upgrade or a rollback.
+        is_older = self._older and (member is self.members[2]) != (len(member.lives) % 2 == 1)
         member.lives.append(Daemon(member.url or self.url, f"--max-lease={self._lease}s", "--drain-limit=500ms", *self._options, *options,
-                                   listen=member.address, env=member.env, ready=False))
+                                   listen=member.address, env=member.env, programs=self._older if is_older else BIN, ready=False))
         member.started_at.append(boot_now())
         return member.lives[-1]

@@ -14,7 +14,7 @@ from schedule import NotApplicable, pick
 class Postgres:
     """Replication is asynchronous, and the daemons' URL lists all three servers."""
     WEIGHTS: ClassVar = {"crash": 4, "restart": 2, "stall": 3, "drop-connections": 2, "promote": 10, "promote-stale": 4,
-                         "switchover": 3, "registrations-age": 3, "restore": 5}
+                         "switchover": 6, "unknown-daemon": 4, "registrations-age": 3, "restore": 5}
     daemon_options: tuple[str, ...] = ()
 
     def __init__(self, _folder, timeline):
@@ -117,6 +117,22 @@ class Postgres:
         self._hand_over(successor)
         return successor.name
 
+    def unknown_daemon(self, choice):
+        """The promoted standby has every write, except those of a daemon that no other has seen."""
+        successor, seconds = self._candidate(choice), (1.5, 2.5, 8)[choice // 4]
+
+        def detach():
+            self.timeline.run(0.2)
+            successor.follow(None)
+
+        def fail_over(resume):
+            self._primary.crash()
+            self._hand_over(successor, then=resume)
+
+        self._resume()
+        self.fleet.serve_alone(seconds, detach, fail_over)
+        return f"ran for {seconds} s"
+
     def restore(self, choice):
         """The primary goes back to a backup, after which each running daemon has written."""
         way = pick(BACKUPS, choice)
@@ -172,6 +188,7 @@ class SynchronousPostgres(Postgres):
     """One standby is synchronous. In odd seeds the daemons have acked:1, and only that standby is promoted. In even ones
     the other may be, so the daemons have to find out what is lost."""
     WEIGHTS: ClassVar = {**Postgres.WEIGHTS, "promote-stale": 2, "standby-stalls": 3, "promote-dropped": 3, "slow-failover": 4}
+    del WEIGHTS["unknown-daemon"]  # a documented limit of promoting the wrong standby
 
     def start(self, seed, lease):
         super().start(seed, lease)

@@ -123,7 +123,7 @@ def _left_locked(load, fleet, timeline, lateness):
     return [("stuck", boot_now(), text) for text in remaining]
 
 
-def run(topology, seed, sequence, *, sticky, only, light, lease):
+def run(topology, seed, sequence, *, sticky, only, light, lease, older):
     operations = {step.operation for step in sequence}
     lease, max_lease = (lease, lease) if lease else _default_leases(operations, seed)
     timeline, result, store_steps = Timeline(), Result(), []
@@ -133,7 +133,7 @@ def run(topology, seed, sequence, *, sticky, only, light, lease):
         store = stack.enter_context(closing(TOPOLOGIES[topology](folder, timeline)))
         store.hosts = hosts
         store.start(seed, max_lease)
-        fleet = stack.enter_context(closing(Fleet(store.url, max_lease, folder, timeline, getattr(store, "daemon_options", ()))))
+        fleet = stack.enter_context(closing(Fleet(store.url, max_lease, folder, timeline, getattr(store, "daemon_options", ()), older)))
         links = stack.enter_context(closing(network.Network(fleet, lease, timeline)))
         if hosts.zoned or operations.intersection(network.OPERATIONS):
             links.install(folder, hosts)
