@@ -92,6 +92,7 @@ def test_the_former_daemon_loses_a_race_to_reclaim(redis_server, keep):
     field = ("holdfast:default:k", f"#h{hold.hold_id}")
     stale = until(lambda: redis_server.client.hget(*field), 15, "the former daemon reclaims")
     second.program.go_on()
+    second.log.wait_for("reclaiming this daemon's locks")
     until(lambda: redis_server.client.hget(*field) != stale, 15, "the live daemon takes over")
     assert live.release(live.holds[hold.hold_id]) == 0
     assert not redis_server.client.exists(field[0])

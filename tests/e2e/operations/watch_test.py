@@ -239,14 +239,16 @@ def test_nothing_is_published_while_nobody_watches(redis_server, redis_daemon):
         stats = redis_server.client.info("commandstats")
         return stats.get("cmdstat_publish", {"calls": 0})["calls"]
 
+    until(lambda: redis_server.client.hexists("holdfast:#state", "roster"), TIMEOUT, "the daemon has announced itself to the keepers")
+    at_start = published()
     with UnaryClient(redis_daemon.address) as client:
         client.release(client.acquire("k"))
-        assert published() == 0
+        assert published() == at_start
         watcher = Watcher(redis_daemon.address)
         assert redis_server.client.pubsub_numsub("holdfast:#watch") == [(b"holdfast:#watch", 1)]
         client.release(client.acquire("k"))
         watcher.wait_for("granted k", "released k")
-        assert published() == 2
+        assert published() == at_start + 2
         watcher.close()
         until(lambda: redis_server.client.pubsub_numsub("holdfast:#watch") == [(b"holdfast:#watch", 0)], 5,
               "it is unsubscribed")
