@@ -33,7 +33,8 @@
 
 // Sets of daemons. A seat lasts for one tick.
 byte joined, confirmed, seats, members, stopped;
-byte standby_joined, lost_write, saw_lost_join, has_kept;
+byte standby_joined, has_kept;
+byte misses;  // the standby lacks its last write, or a join that it has seen
 byte awaited, reported, keepers;
 
 byte lease, standby_lease, valid;  // by the record, by its copy, and by the client
@@ -42,10 +43,10 @@ bool lags, has_lost_join, promoted, doubted, is_protected;
 byte grace, protection;
 
 inline write() {
-  if :: lags -> ADD(lost_write) :: else fi
+  if :: lags && WITH(WRITES) -> ADD(misses) :: else fi
 }
 inline read() {
-  if :: has_lost_join -> ADD(saw_lost_join) :: else fi
+  if :: has_lost_join && WITH(JOINS) -> ADD(misses) :: else fi
 }
 
 active [N] proctype daemon() {
@@ -53,15 +54,15 @@ active [N] proctype daemon() {
 end:
   do
   :: d_step { !promoted && !HAS(joined) && !HAS(stopped) ->
-       printf("%d joins\n", d); ADD(joined); DROP(members); DROP(confirmed); has_lost_join = lags; write() }
+       printf("%d joins\n", d); ADD(joined); has_lost_join = lags; write() }
   :: d_step { !promoted && HAS(joined) && !HAS(members) && (HAS(confirmed) || !TWO(seats) || !WITH(CONFIRMATION)) ->
-       printf("%d is a member\n", d); ADD(members) }
+       printf("%d is a member\n", d); ADD(members); DROP(confirmed) }
   :: d_step { !promoted && HAS(joined) && HAS(members) && !IS_OLDER ->
-       printf("%d takes a seat\n", d); ADD(seats); ADD(has_kept); read() }
+       printf("%d takes a seat\n", d); ADD(seats); has_kept = (WITH(TERM) -> 0 : has_kept | seats); read() }
   :: d_step { !promoted && HAS(joined) && (HAS(members) || !WITH(MEMBERS_CONFIRM)) && !IS_OLDER ->
-       printf("%d confirms\n", d); confirmed = joined; read() }
-  :: d_step { !promoted && HAS(joined) -> printf("%d is swept\n", d); DROP(joined) }
-  :: d_step { !promoted && HAS(joined) -> printf("%d leaves\n", d); DROP(joined); DROP(seats); ADD(stopped) }
+       printf("%d confirms\n", d); confirmed = joined & ~members; read() }
+  :: d_step { !promoted && HAS(joined) -> printf("%d is swept\n", d); DROP(joined); DROP(members); DROP(confirmed) }
+  :: d_step { !promoted && HAS(joined) -> printf("%d leaves\n", d); DROP(joined); DROP(members); DROP(confirmed); DROP(seats); ADD(stopped) }
   :: d_step { !promoted && HAS(joined) && HAS(members) && lease == 0 ->
        printf("%d GRANTS\n", d); lease = LEASE; valid = LEASE; stored = true; write() }
   :: d_step { !promoted && HAS(joined) && (HAS(members) || !IS_OLDER) && lease > 0 ->
@@ -70,8 +71,8 @@ end:
 
   :: d_step { promoted && !HAS(reported) && !HAS(stopped) && (!IS_OLDER || grace > 0 || protection == 0 || !WITH(NO_OLDER)) ->
        printf("%d registers\n", d); ADD(reported); DROP(awaited);
-       doubted = doubted || HAS(lost_write) && WITH(WRITES) || HAS(saw_lost_join) && WITH(JOINS) || IS_OLDER && WITH(NO_OLDER);
-       if :: HAS(seats) || HAS(has_kept) && !WITH(TERM) -> ADD(keepers) :: else fi }
+       doubted = doubted || HAS(misses) || IS_OLDER && WITH(NO_OLDER);
+       if :: HAS(seats) || HAS(has_kept) -> ADD(keepers) :: else fi }
   :: d_step { HAS(reported) && stored ->
        printf("the session times out at %d\n", d); lease = 0; stored = false; is_protected = is_protected && !IS_OLDER }
   :: d_step { HAS(reported) && grace == 0 && lease == 0 && (!is_protected || protection == 0) ->
