@@ -8,6 +8,7 @@
 #include "src/store/redis/protocol/hash_slot.h"
 #include "src/store/redis/protocol/key_layout.h"
 #include "src/store/redis/protocol/known_records.h"
+#include "src/store/redis/protocol/timing.h"
 #include "tests/failover/daemon.h"
 
 namespace holdfast::failover {
@@ -57,6 +58,8 @@ class Scenario {
   void Failback();
   void CutZone();
   void CutOffNewDaemon();
+  void CutForLong();
+  void ReturnAfterSilence();
   void Restart();
   void RestartBetweenJobs();
   void RestartQuickly();
@@ -89,7 +92,7 @@ class Scenario {
   const size_t replicas_;
   // Only a long lease is renewed on the fast path.
   const absl::Duration max_lease_ =
-      absl::Seconds(!in_cluster_ && !only_restarts_ && world_.Chance(has_sentinels_ ? 10 : 20) ? 10 : 6);
+      absl::Seconds(!in_cluster_ && !only_restarts_ && world_.Chance(20) ? 10 : 6);
   Servers servers_;
   Checker checker_;
   const size_t acked_replicas_ = replicas_ > 0 && world_.Chance(10) ? 1 : 0;
@@ -104,11 +107,13 @@ class Scenario {
 };
 
 void Scenario::Run() {
-  for (size_t i = only_restarts_ && world_.Chance(15) ? 1 : 2 + world_.Below(2); i > 0; --i) StartDaemon();
+  for (size_t i = only_restarts_ && world_.Chance(15) ? 1 : 2 + world_.Below(2); i > 0; --i)
+    StartDaemon();
   world_.Run(world_.Millis(2000, 6000));
   if (!only_restarts_ && world_.Chance(15)) StepClock();
   if (max_lease_ == redis::kLeastKnownLease && has_sentinels_) {
-    CutOffNewDaemon();  // with a shorter lease, its wait outlasts every promise
+    // With a shorter lease, a wait or the allowance for gossip outlasts every promise.
+    world_.Chance(50) ? CutOffNewDaemon() : CutForLong();
   } else if (max_lease_ == redis::kLeastKnownLease && world_.Chance(50)) {
     world_.Run(max_lease_);  // a hold's second renewal is its first fast one
     Evict();
@@ -133,7 +138,8 @@ void Scenario::Run() {
   const auto has_recovered = [&] {
     return checker_.last_grant() >= healed && std::ranges::none_of(daemons_, is_stuck);
   };
-  while (world_.violation().empty() && !has_recovered() && world_.Now() < healed + max_lease_ + kRecoverySlack)
+  while (world_.violation().empty() && !has_recovered() &&
+         world_.Now() < healed + max_lease_ + kRecoverySlack)
     world_.Run(absl::Milliseconds(500));
   if (!has_recovered()) world_.Fail("a daemon grants nothing after the last fault");
 }
@@ -165,6 +171,7 @@ void Scenario::InjectFault() {
       {"daemon start", 6, &Scenario::StartDaemon},
       {"daemon exit", 5, &Scenario::StopDaemon},
       {"daemon exit in a failover", 3, &Scenario::StopDaemonInFailover},
+      {"return after silence", in_cluster_ ? 0 : 8 * replicated, &Scenario::ReturnAfterSilence},
       {"daemon pause", 3, &Scenario::PauseDaemon},
       {"abandoned locks", 2, &Scenario::AbandonLocks},
       {"late replies", 3, &Scenario::DelayReplies},
@@ -307,6 +314,47 @@ void Scenario::CutOffNewDaemon() {
   servers_.Promote(successor);
   world_.Run(max_lease_);
   servers_.Join();
+}
+
+// The successor grants again, while the old zone's sentinel makes its primary look confirmed.
+void Scenario::CutForLong() {
+  const Server& former = servers_.PrimaryOf(0);
+  Server& successor = *world_.Pick(servers_.OthersOf(0));
+  if (!successor.linked || successor.follows != &former) return;
+  world_.Count("long cut");
+  servers_.Cut(successor);
+  servers_.Promote(successor);
+  if (replicas_ > 1) {
+    servers_.ResetSentinelsBeside(former);
+    StartDaemon();
+    servers_.PutInZone(daemons_.back()->process().name(), /*of_successor=*/false);
+  }
+  world_.Run(max_lease_ + world_.Millis(3000, 6000));
+  servers_.DeliverHeldHellos();
+  world_.Run(world_.Millis(500, 2000));
+  servers_.Join();
+}
+
+// The replicas see a daemon fall silent. It then restores its locks on the restarted primary, which
+// no other daemon reaches, and both die. So silence does not prove that the data has all its
+// leases.
+void Scenario::ReturnAfterSilence() {
+  Daemon& silent = AnyDaemon();
+  const absl::Duration silence = redis::PauseAfter(max_lease_) + world_.Millis(300, 1000);
+  silent.process().BreakConnections(silence);
+  world_.Run(silence);
+  const absl::Duration alone = world_.Millis(800, 1500);
+  LagAll(0, alone + absl::Milliseconds(1));
+  for (const auto& daemon : daemons_) {
+    if (daemon->running() && daemon.get() != &silent) daemon->process().BreakConnections(alone);
+  }
+  RestartQuickly();
+  world_.Run(alone);
+  silent.Exit(/*cleanly=*/false);
+  Server& primary = servers_.PrimaryOf(0);
+  servers_.Kill(primary);
+  PromoteAny(0);
+  RestartLater(primary);
 }
 
 void Scenario::Restart() {

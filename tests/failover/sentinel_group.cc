@@ -23,6 +23,8 @@ SentinelGroup::SentinelGroup(World* world, std::vector<std::string> servers, Rea
 void SentinelGroup::Gossip() {
   world_.After(absl::Seconds(2), [this] { Gossip(); });
   for (size_t to = 0; to < kHosts.size(); ++to) {
+    std::erase_if(sentinels_[to].forgotten,
+                  [&](const std::string& host) { return reaches_(kHosts[to], host); });
     for (size_t from = 0; from < kHosts.size(); ++from) {
       if (!reaches_(kHosts[from], kHosts[to])) continue;
       sentinels_[to].hellos[from] = world_.Now();
@@ -36,6 +38,20 @@ void SentinelGroup::OnPromoted(const std::string& primary, int64_t epoch) {
     if (!reaches_(kHosts[i], primary)) continue;
     world_.After(world_.Millis(0, 50), [=, this] { Learn(i, primary, epoch); });
   }
+}
+
+void SentinelGroup::ResetBeside(const std::string& host) {
+  for (size_t i = 0; i < kHosts.size(); ++i) {
+    if (!reaches_(kHosts[i], host)) continue;
+    world_.Note("* ", kHosts[i], " is reset");
+    sentinels_[i].forgotten.insert(kHosts.begin(), kHosts.end());
+    sentinels_[i].forgotten.insert(servers_.begin(), servers_.end());
+  }
+}
+
+void SentinelGroup::DeliverHeldHellos() {
+  world_.Note("* old hellos arrive");
+  for (Sentinel& sentinel : sentinels_) sentinel.hellos.fill(world_.Now());
 }
 
 void SentinelGroup::Learn(size_t index, const std::string& primary, int64_t epoch) {
@@ -74,23 +90,22 @@ Value SentinelGroup::Run(size_t index, Client& client, const Args& args) {
   }
   if (args[1] == "MYID") return Text(kHosts[index]);
   if (args[1] == "GET-MASTER-ADDR-BY-NAME") return Texts(sentinel.primary, 6379);
-  if (args[1] == "MASTER") {
-    return Texts("config-epoch", sentinel.epoch, "num-slaves", servers_.size() - 1,
-                 "num-other-sentinels", kHosts.size() - 1);
+  std::vector<Value> replicas;
+  for (const std::string& host : servers_) {
+    if (host == sentinel.primary || sentinel.forgotten.contains(host)) continue;
+    replicas.push_back(Texts("ip", host, "port", 6379));
   }
-  std::vector<Value> rows;
-  if (args[1] == "REPLICAS") {
-    for (const std::string& host : servers_) {
-      if (host != sentinel.primary) rows.push_back(Texts("ip", host, "port", 6379));
-    }
-    return Array(std::move(rows));
-  }
+  std::vector<Value> peers;
   for (size_t i = 0; i < kHosts.size(); ++i) {
-    if (i == index) continue;
-    rows.push_back(Texts("ip", kHosts[i], "port", 26379, "runid", kHosts[i], "last-hello-message",
-                         absl::ToInt64Milliseconds(world_.Now() - sentinel.hellos[i])));
+    if (i == index || sentinel.forgotten.contains(kHosts[i])) continue;
+    peers.push_back(Texts("ip", kHosts[i], "port", 26379, "runid", kHosts[i], "last-hello-message",
+                          absl::ToInt64Milliseconds(world_.Now() - sentinel.hellos[i])));
   }
-  return Array(std::move(rows));
+  if (args[1] == "MASTER") {
+    return Texts("config-epoch", sentinel.epoch, "num-slaves", replicas.size(),
+                 "num-other-sentinels", peers.size());
+  }
+  return Array(std::move(args[1] == "REPLICAS" ? replicas : peers));
 }
 
 }  // namespace holdfast::failover

@@ -6,6 +6,7 @@
 #include <array>
 #include <functional>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -25,6 +26,10 @@ class SentinelGroup {
   void Accept(const std::string& from, const std::string& host, const std::shared_ptr<Peer>& peer);
   // Those that reach the new primary name it within a moment.
   void OnPromoted(const std::string& primary, int64_t epoch);
+  // SENTINEL RESET on those that reach `host`. They find again what they reach.
+  void ResetBeside(const std::string& host);
+  // The hellos that were sent just after a cut began arrive now, with their old epoch.
+  void DeliverHeldHellos();
 
  private:
   struct Client {
@@ -37,6 +42,7 @@ class SentinelGroup {
     int64_t epoch = 1;
     std::array<BootTime, kHosts.size()> hellos = {};
     std::vector<Client> clients = {};
+    std::set<std::string> forgotten = {};  // sentinels and servers
   };
 
   void Gossip();

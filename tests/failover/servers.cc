@@ -43,8 +43,10 @@ std::string Servers::Url() const {
   if (topology_ == Topology::kAddress) return absl::StrCat("redis://", kMovingHost);
   if (topology_ == Topology::kCluster) return "redis+cluster://10.0.0.1,10.0.0.2,10.0.0.3";
   const auto& hosts = SentinelGroup::kHosts;
-  return absl::StrCat("redis+sentinel://",
-                      world_.Chance(30) ? world_.Pick(hosts) : absl::StrJoin(hosts, ","), "/locks");
+  return absl::StrCat(
+      "redis+sentinel://",
+      world_.Chance(30) && !lists_all_sentinels_ ? world_.Pick(hosts) : absl::StrJoin(hosts, ","),
+      "/locks");
 }
 
 // ---- Processes and replication
@@ -121,6 +123,15 @@ void Servers::Cut(const Server& successor) {
   const bool forced = world_.Chance(20);
   for (const char* host : SentinelGroup::kHosts) zones_[host] = forced ? kOld : kNew;
   zones_[world_.Pick(SentinelGroup::kHosts)] = forced ? kNew : kOld;
+}
+
+void Servers::ResetSentinelsBeside(const Server& server) {
+  lists_all_sentinels_ = true;
+  if (sentinels_.has_value()) sentinels_->ResetBeside(server.host);
+}
+
+void Servers::DeliverHeldHellos() {
+  if (sentinels_.has_value()) sentinels_->DeliverHeldHellos();
 }
 
 void Servers::Join() {

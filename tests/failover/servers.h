@@ -85,6 +85,10 @@ class Servers {
   // With Sentinel: puts the primary and this replica in two zones, until Join(). Every other
   // server, sentinel and daemon is in either, and some daemons reach both.
   void Cut(const Server& successor);
+  // Resets the sentinels in this server's zone. From then on, Url() lists all sentinels, which a
+  // new daemon needs in order to be safe.
+  void ResetSentinelsBeside(const Server& server);
+  void DeliverHeldHellos();
   void PutInZone(const std::string& daemon, bool of_successor) {
     zones_[daemon] = of_successor ? kNew : kOld;
   }
@@ -125,6 +129,7 @@ class Servers {
   std::map<std::string, unsigned> zones_;  // by host or daemon; empty: there is no cut
   std::vector<std::shared_ptr<Peer>> cut_peers_;
   std::optional<SentinelGroup> sentinels_;
+  bool lists_all_sentinels_ = false;
   int64_t epoch_ = 1;
 };
 

@@ -197,6 +197,11 @@ REMOVED_RULES = [
         ("registration.lua", "CLOCK_SKEW > entry.cautious", "CLOCK_SKEW > entry.now")]),
     ("unconfirmed-timeout-frees", SENTINEL, [("release.lua", " or request.timed_out", "")]),
     ("sentinel-majority", SENTINEL, [("confirmation.cc", "continues ? (size + 1) / 2 : size / 2 + 1", "1")]),
+    ("reset-sentinel", SENTINEL, [("confirmation.cc", "2 * report->group_size <= listed_ - CountAliases(reports)", "false")]),
+    ("held-up-hellos", SENTINEL, [("confirmation.cc", "peer.heard < peer.returned + kSteadyHellos", "peer.heard < peer.returned - kSteadyHellos")]),
+    ("silent-daemon-skipped", SENTINEL, [
+        ("registry.lua", "and holds_until > ends then",
+         "and holds_until > math.max(ends, redis.call('HGET', KEYS[REPLICAS], REPLICAS_DATED) + 2 * span + PAUSE) then")]),
     ("every-replica", SENTINEL, [("confirmation.cc", "least = std::min(least, offset);", "least = offset;")]),
     ("failback", SENTINEL, [
         ("registry.lua", "if early and grace <= cautious then", "if false then"),
@@ -223,6 +228,8 @@ REMOVED_RULES = [
     ("postgres-promotion", ("postgres", "--seeds=1-3", "--steps=promote:8:2"), [
         ("registry.sql", "IF s.storage IS NOT NULL AND (", "IF false AND ("),
         ("primary_link.cc", "attempt_->recent = ", "attempt_->recent = false && ")]),
+    ("postgres-unconfirmed-daemon", ("postgres", "--seeds=1-3", "--lease=15", "--steps=unknown-daemon:4:2"), [
+        ("batch.cc", "context.roster.unconfirmed_until != BootTime()", "false")]),
     ("postgres-missing-registration", ("postgres-sync", "--seeds=2,4,6", "--lease=12", "--steps=slow-failover:1:2"), [
         ("registry.sql", "me.serial >= p_acked, false)", "me.serial >= p_acked, s.last_forgotten >= p_joined)"),
         ("registry.sql", "holdfast.daemons WHERE NOT holdfast.in_grace() AND ", "holdfast.daemons WHERE ")]),
