@@ -34,7 +34,8 @@ void JudgeStoreState(const LoopSnapshot& snapshot, const Check& check) {
   if (snapshot.in_grace()) {
     return check.Warn(StrCat("in a grace period for another ",
                              RoundedText(snapshot.status.grace_until - snapshot.at)),
-                      "The store may have lost locks, so nothing new is granted until then.",
+                      "The store may have lost locks, or this daemon is not confirmed yet, so "
+                      "nothing new is granted until then.",
                       "Wait, or run `holdfast end-grace` if no lock is in use. The daemon's log "
                       "names the cause.");
   }

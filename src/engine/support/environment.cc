@@ -54,7 +54,8 @@ absl::Status Environment::InGrace() const {
           DurationText(absl::Ceil(remaining, absl::Seconds(1))),
           ": it is new, has restarted or has lost data, and grants nothing until all "
           "earlier locks are reclaimed or have expired. If no lock is held yet, as on a new "
-          "store, `holdfast end-grace` ends it now"),
+          "store, `holdfast end-grace` ends it now. A daemon that has just started may instead be "
+          "waiting for other daemons or a replica; its log says so"),
       remaining);
 }
 

@@ -31,6 +31,7 @@ constexpr absl::Duration kJoinDelay = absl::Seconds(2);
 // holdfast.sweep ends the session of a daemon that has not written for 20 s.
 constexpr absl::Duration kTouchInterval = absl::Seconds(7);
 constexpr absl::Duration kSweepInterval = absl::Seconds(5);
+constexpr absl::Duration kUpgradePoll = absl::Seconds(5);
 constexpr int64_t kMaxHeartbeatsRead = 10'000;
 constexpr size_t kMaxPipelinedQueries = 16;
 // Not every pooler supports pipelines, so a short stall does not start one there.
@@ -153,6 +154,7 @@ class PostgresService final : public versioned::RecordService, private PrimaryLi
   void GoUp();
   void ReportUp();
   void CallRoster(bool is_first);
+  void OnRosterTimer();
   void ArmRoster();
   void FailIfDown();
   void FailAll();
@@ -199,7 +201,7 @@ absl::Status PostgresService::Start(versioned::ServiceListener* listener) {
   timer_ = std::make_unique<UvTimer>(loop_, [this] { OnTimer(); });
   fail_timer_ = std::make_unique<UvTimer>(loop_, [this] { FailAll(); });
   gathering_ = std::make_unique<UvTimer>(loop_, [this] { Flush(); });
-  roster_timer_ = std::make_unique<UvTimer>(loop_, [this] { CallRoster(/*is_first=*/false); });
+  roster_timer_ = std::make_unique<UvTimer>(loop_, [this] { OnRosterTimer(); });
   link_.Start();
   return absl::OkStatus();
 }
@@ -234,7 +236,22 @@ void PostgresService::GoUp() {
                                     : " refuses LISTEN",
         "; waiters poll every ", absl::FormatDuration(kBusyPoll)));
   }
-  link_.registration().has_roster ? CallRoster(/*is_first=*/true) : ReportUp();
+  if (link_.registration().has_roster) return CallRoster(/*is_first=*/true);
+  roster_timer_->Start(kUpgradePoll);
+  ReportUp();
+}
+
+// The routines' owner may upgrade them while this daemon runs.
+void PostgresService::OnRosterTimer() {
+  if (link_.registration().has_roster) return CallRoster(/*is_first=*/false);
+  const auto on_rows = [this](const absl::StatusOr<Rows>& rows) {
+    link_.registration().has_roster = rows.ok() && rows->Int("routines") >= kRoutinesVersion;
+    if (up_)
+      roster_timer_->Start(link_.registration().has_roster ? absl::ZeroDuration() : kUpgradePoll);
+  };
+  queries_.push_back(
+      {Statement(absl::StrCat("SELECT ", InstalledVersion(url_.schema), " AS routines")), on_rows});
+  Flush();
 }
 
 void PostgresService::CallRoster(bool is_first) {
@@ -266,7 +283,7 @@ void PostgresService::ReportUp() {
         "has failed over or was restored, and may have lost locks. Grants pause for --max-lease");
   }
   exchange_->Poll();
-  listener_->OnServiceUp(link_.server());
+  listener_->OnServiceUp(absl::StrCat(link_.server(), ", as daemon ", link_.registration().daemon));
   Flush();
 }
 

@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """After the promotion of an asynchronous standby, the daemons end the grace period if they can prove that no grant was lost."""
 
+import subprocess
+
 import psycopg2
 import pytest
 
-from framework.daemon import Daemon
+from framework.daemon import BIN, Daemon
 from framework.postgres_server import PgBouncer, PostgresServer, url_of
 from framework.raw_session import RawSession
 from framework.requests import Refused, outcome
@@ -80,6 +82,7 @@ def test_grants_resume_with_every_lock(stack, pooled):
     assert rival.acquire("sessionless").fencing_token > sessionless.fencing_token
     with pytest.raises(psycopg2.Error, match=r"older than 0\.5\.0 has to wait"):
         fleet.standby.sql(REGISTER_OLDER, 1)
+    until(lambda: fleet.standby.value("SELECT holdfast.read_daemon_roster(NULL) -> 'live'") == 2, TIMEOUT, "they are ready to switch back")
 
 
 def test_the_grace_period_waits_for_a_killed_daemon(fleet):
@@ -135,3 +138,26 @@ def test_the_successor_of_a_killed_daemon_takes_no_further_seat(fleet):
     fleet.primary.sql("CALL holdfast.leave(%s, 0, 0)", fleet.primary.value("SELECT min(id) FROM holdfast.daemons"))
     fleet.start()
     stays(lambda: fleet.seats() < 2, 1, "it waits for the other seat's keeper")
+
+
+def test_seats_from_an_asynchronous_time_do_not_affect_a_synchronous_switchover(fleet):
+    fleet.primary.require(fleet.standby)
+    until(lambda: fleet.primary.value("SELECT bool_and(synchronous) FROM holdfast.daemons"), TIMEOUT, "both commit synchronously")
+    for keeper in (fleet.first, fleet.second):
+        keeper.program.stop()
+    fleet.primary.shut_down()
+    fleet.standby.promote()
+    fleet.start(ready=False).log.wait_for("the store is in its grace period")
+    assert "protects" not in fleet.standby.value("SELECT holdfast.read_daemon_roster(NULL)")
+
+
+def test_daemons_take_seats_once_the_owner_has_upgraded_the_routines(stack):
+    primary = stack.enter_context(PostgresServer())
+    stack.enter_context(PostgresServer(standby_of=primary))
+    script = subprocess.check_output([f"{BIN}/holdfastd", "--print-schema"], text=True)
+    grants = "".join(line.removeprefix("--") for line in script.splitlines() if line.startswith("--   GRANT"))
+    primary.sql(f"CREATE ROLE daemon_role LOGIN; CREATE ROLE application_role; {script} {grants}")
+    primary.sql("COMMENT ON FUNCTION holdfast.server_id() IS 'Holdfast routines 2'; DROP PROCEDURE holdfast.sync_daemon_roster")
+    stack.enter_context(Daemon(url_of(primary, user="daemon_role"))).log.wait_for("cannot upgrade the routines")
+    primary.sql(script)
+    until(lambda: primary.value("SELECT holdfast.read_daemon_roster(NULL) -> 'live'"), TIMEOUT, "it has a seat")

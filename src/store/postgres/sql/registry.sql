@@ -125,7 +125,8 @@ BEGIN
     IF s.storage IS NOT NULL AND (s.parent IS NULL OR p_required_standbys = 0
         OR EXISTS (SELECT FROM holdfast.daemons d WHERE d.joined <> 0 AND required_standbys = 0)) THEN
       PERFORM holdfast.begin_grace(s.incarnation, p_max_lease_ms);
-      IF s.parent IS NOT NULL AND (roster ->> 'taken')::integer >= 2 AND NOT p_synchronous THEN
+      IF s.parent IS NOT NULL AND (roster ->> 'taken')::integer >= 2
+          AND (SELECT bool_and(id % 2 = 0) AND NOT bool_and(d.synchronous) FROM holdfast.daemons d WHERE d.joined <> 0) THEN
         SELECT convert_from(value, 'UTF8') INTO length_ms FROM holdfast.records WHERE name = holdfast.grace_name();
         roster := roster || jsonb_build_object('keepers', '[]'::jsonb, 'protects', s.incarnation,
           'protected_ms', length_ms, 'protected_until', holdfast.age_ms('epoch') + length_ms);

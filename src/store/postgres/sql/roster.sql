@@ -6,6 +6,7 @@
 -- Its state is a record, because a new table would need new grants. The fields are:
 --   seats            for each keeper, its term and when that began, by the server's clock and by its own
 --   seen, confirmed  the last join that a keeper has read, and that a member has confirmed
+--   standby_at       when a keeper last saw a standby
 --   keepers          those that have reported since a promotion; missing if the roster may not end the grace period
 --   protects, protected_ms, protected_until
 --                    the promotion's revision, and the length and the end of its full grace period
@@ -66,16 +67,19 @@ DECLARE
   my_join bigint;
   roster jsonb;
   found_roster jsonb;
+  standby_at bigint;
 BEGIN
   CALL holdfast.begin_pooled();
   SET LOCAL synchronous_commit = local;
   roster := holdfast.read_daemon_roster(p_unix_ms);
   in_grace := holdfast.in_grace();
-  -- Seats only delay new daemons if there is no asynchronous standby, or an older daemon runs.
+  -- Seats only delay new daemons if there is no asynchronous standby, or an older daemon runs. They outlast a standby by
+  -- an hour, because a switchover often follows its return at once.
   BEGIN
+    standby_at := coalesce((SELECT holdfast.age_ms('epoch') FROM pg_stat_get_wal_senders() LIMIT 1), (roster ->> 'standby_at')::bigint, 0);
     keeps := p_term_ms > 0 AND NOT in_grace AND holdfast.synchronous_standbys() = 0
       AND (roster -> 'seats' ? p_daemon::text OR (roster ->> 'live')::integer < 3)
-      AND EXISTS (SELECT FROM pg_stat_get_wal_senders())
+      AND holdfast.age_ms('epoch') < standby_at + 3600000
       AND NOT EXISTS (SELECT FROM holdfast.daemons WHERE id % 2 = 1 AND joined <> 0);
   EXCEPTION WHEN insufficient_privilege OR undefined_function OR feature_not_supported THEN
     keeps := false;
@@ -105,7 +109,7 @@ BEGIN
     confirmed := greatest(confirmed, p_confirms);
     roster := roster || jsonb_build_object('confirmed', confirmed);
     IF keeps THEN
-      roster := jsonb_set(roster || jsonb_build_object('seen', last_join), ARRAY['seats', p_daemon::text],
+      roster := jsonb_set(roster || jsonb_build_object('seen', last_join, 'standby_at', standby_at), ARRAY['seats', p_daemon::text],
         jsonb_build_array(p_term_ms, holdfast.age_ms('epoch'), p_unix_ms));
     END IF;
     IF p_lost = s.parent AND NOT roster -> 'keepers' @> to_jsonb(p_daemon) THEN
