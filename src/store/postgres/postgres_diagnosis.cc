@@ -112,7 +112,9 @@ void JudgeReplication(const Rows& facts, int64_t required, const Check& check) {
     check.Fail(message, "Grants and renewals wait until enough standbys are connected.",
                "Start a standby, or change synchronous_standby_names.");
   } else if (standbys > 0 && synchronous == 0) {
-    check.Ok(StrCat(message, "; grants pause for --max-lease after a promotion, unless two or more daemons find that it has lost nothing"));
+    check.Ok(StrCat(message,
+                    "; grants pause for --max-lease after a promotion, unless two or more daemons "
+                    "find that it has lost nothing"));
   } else {
     check.Ok(message);
   }

@@ -20,7 +20,8 @@ void RosterDuty::OnNewMarker(const std::string& marker, const Status& status, ab
                              BootTime now) {
   roster_.OnNewHistory(marker.substr(marker.rfind('/') + 1), now);
   const bool knows_older_daemons = std::exchange(unlisted_reset_, 0) == 0;
-  may_report_ = roster_.takes_part() && grace > absl::ZeroDuration() && knows_older_daemons;
+  may_report_ = roster_.takes_part() && grace > absl::ZeroDuration() && knows_older_daemons &&
+                now >= distrusted_until_;
   if (may_report_) leases_.BeginExtending(now, now + grace);
   lost_minimum_ = std::max(
       {granted_minimum_, declaring_minimum_, status.kept_at < kept_at_ ? kept_until_ : BootTime()});
