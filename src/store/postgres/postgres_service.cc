@@ -26,6 +26,8 @@ using Batch = Exchange::Batch;
 constexpr absl::Duration kIdlePoll = absl::Seconds(1);
 // Without notifications, while a request waits or a client watches.
 constexpr absl::Duration kBusyPoll = absl::Milliseconds(50);
+// The same for a keeper of the roster, which new daemons wait for.
+constexpr absl::Duration kKeeperPoll = absl::Milliseconds(125);
 // Every daemon that can reach the server polls in this time, and so learns of a new one.
 constexpr absl::Duration kJoinDelay = absl::Seconds(2);
 // holdfast.sweep ends the session of a daemon that has not written for 20 s.
@@ -259,6 +261,7 @@ void PostgresService::CallRoster(bool is_first) {
     if (!rows.ok()) return roster_.OnFailure(Now());
     const std::optional<std::string> warning = roster_.OnResponse(*rows, Now());
     if (warning.has_value() && options_.log_warning != nullptr) options_.log_warning(*warning);
+    if (roster_.is_keeper() && !link_.registration().notified) exchange_->Poll();
     if (!is_first) return listener_->OnUnconfirmed(roster_.unconfirmed_until());
     listener_->OnProtected(rows->Int("protects"),
                            Now() + absl::Milliseconds(rows->Int("protected_ms")));
@@ -385,9 +388,9 @@ void PostgresService::OnNotification() {
 }
 
 void PostgresService::ArmPoll() {
-  if (up_)
-    timer_->Start(!link_.registration().notified && (waiting_ || listening_) ? kBusyPoll
-                                                                             : kIdlePoll);
+  if (!up_) return;
+  if (link_.registration().notified) return timer_->Start(kIdlePoll);
+  timer_->Start(waiting_ || listening_ ? kBusyPoll : roster_.is_keeper() ? kKeeperPoll : kIdlePoll);
 }
 
 void PostgresService::SetWaiting(bool waiting) {

@@ -60,6 +60,7 @@ std::optional<std::string> RosterDuty::OnResponse(const Rows& row, BootTime now)
                       .number = in_grace ? 0 : last_join,
                       .keeps = keeps},
                      sent_, now);
+  is_keeper_ = keeps || (is_keeper_ && row.Bool("busy"));
   if (keeps || seats > 0) read_join_ = last_join;
   unconfirmed_until_ = roster_.is_member() ? BootTime() : roster_.member_by();
 

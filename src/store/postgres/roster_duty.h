@@ -33,6 +33,7 @@ class RosterDuty {
   std::optional<std::string> OnResponse(const Rows& row, BootTime now);
   void OnFailure(BootTime now) { next_call_ = now + term_ / 4; }
 
+  bool is_keeper() const { return is_keeper_; }
   // Until when it may not grant unless it is confirmed; BootTime() for a member.
   BootTime unconfirmed_until() const { return unconfirmed_until_; }
 
@@ -49,6 +50,7 @@ class RosterDuty {
   BootTime sent_;
   BootTime next_call_ = BootTime::Infinite();
   BootTime unconfirmed_until_;
+  bool is_keeper_ = false;
   std::string awaited_;
 };
 

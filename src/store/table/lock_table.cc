@@ -172,7 +172,7 @@ Result LockTable::Do(const ForceOp& op, BootTime now) {
     hold.deadline = std::min(hold.deadline, now + op.within);
     hold.max_hold_end = hold.deadline;
     Revoke(hold, op.reason);
-    over = std::max(over, EndOf(hold));
+    over = std::max({over, EndOf(hold), ProtectionOf(*record, hold)});
   }
   if (op.immediate) {
     for (const HoldRecord& hold : record->holds) {

@@ -43,7 +43,7 @@ BEGIN
   PERFORM holdfast.notify(keeper::bigint) FROM jsonb_object_keys(roster -> 'seats') keeper;
   COMMIT AND CHAIN;
   SET LOCAL search_path = pg_catalog, pg_temp;
-  FOR i IN 1 .. 20 LOOP
+  FOR i IN 1 .. 30 LOOP
     IF (roster ->> 'live')::integer < 2 OR (roster ->> 'confirmed')::bigint >= p_joined THEN
       RETURN;
     END IF;
@@ -76,7 +76,9 @@ BEGIN
   -- Seats only delay new daemons if there is no asynchronous standby, or an older daemon runs. They outlast a standby by
   -- an hour, because a switchover often follows its return at once.
   BEGIN
-    standby_at := coalesce((SELECT holdfast.age_ms('epoch') FROM pg_stat_get_wal_senders() LIMIT 1), (roster ->> 'standby_at')::bigint, 0);
+    standby_at := coalesce((SELECT holdfast.age_ms('epoch') FROM pg_stat_get_wal_senders() w, pg_stat_get_activity(w.pid) a
+      WHERE a.datid IS NULL AND a.application_name NOT IN ('pg_basebackup', 'pg_receivewal') LIMIT 1),
+      (roster ->> 'standby_at')::bigint, 0);
     keeps := p_term_ms > 0 AND NOT in_grace AND holdfast.synchronous_standbys() = 0
       AND (roster -> 'seats' ? p_daemon::text OR (roster ->> 'live')::integer < 3)
       AND holdfast.age_ms('epoch') < standby_at + 3600000
