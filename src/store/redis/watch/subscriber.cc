@@ -2,6 +2,7 @@
 #include "src/store/redis/watch/subscriber.h"
 
 #include <algorithm>
+#include <map>
 #include <optional>
 #include <utility>
 
@@ -213,10 +214,13 @@ void Subscriber::OnConnected() {
   if (sharded_) connection_->BeginStream(this);
   // The selective channel is last, so the shared one carries all events until the rest is back.
   const std::string selective = SelectiveChannel(layout_);
+  // The table's order differs between runs, and the failover search has to replay.
+  std::map<std::string, Channel*> in_order;
   for (auto& [channel_name, channel] : channels_) {
     if (channel_name == selective) continue;
-    if (channel.wanted || !channel.requests.empty()) SendSubscribe(channel_name, &channel);
+    if (channel.wanted || !channel.requests.empty()) in_order[channel_name] = &channel;
   }
+  for (const auto& [channel_name, channel] : in_order) SendSubscribe(channel_name, channel);
   if (const auto it = channels_.find(selective); it != channels_.end() && it->second.wanted) {
     SendSubscribe(selective, &it->second);
   }
