@@ -91,14 +91,22 @@ def test_a_step_of_the_clock_frees_nothing_early(stack, folder, monkeypatch, per
 
 
 def test_the_ledger_forgets_released_and_expired_locks(stack, redis_server):
-    _, first, _ = start_two(stack, redis_server.url)
+    first = stack.enter_context(UnaryClient(stack.enter_context(Daemon(redis_server.url, "--no-grace", "--max-lease=5s")).address))
     for terms in ({}, PERMIT):
         first.release(first.acquire("released", **terms))
         assert not ledger(redis_server)
-    first.acquire("kept", lease=LONG)
+    first.acquire("kept", min_hold=LONG)
     for number in range(100):
         first.acquire(f"expires-{number}", lease=3)
     until(lambda: ledger(redis_server) == [b"=holdfast:default:kept"], TIMEOUT, "the expired entries are removed")
+
+
+def test_reaping_spares_entries_that_a_step_of_the_clock_may_have_aged(stack, redis_server):
+    start_two(stack, redis_server.url)
+    now = redis_server.client.time()[0]
+    redis_server.client.hset("holdfast:#state", mapping={"=recent": (now - 40) * 1000, "=old": (now - 3 * LONG) * 1000})
+    until(lambda: b"=old" not in ledger(redis_server), TIMEOUT, "a heartbeat reaps")
+    assert ledger(redis_server) == [b"=recent"]
 
 
 def test_refused_writes_are_not_reported_as_a_grace_period(stack, redis_server):

@@ -27,6 +27,7 @@ class Hazards:
         self.cuts: list[tuple[float, float]] = []
         self.removals: list[tuple[float, float]] = []  # the spans in which records vanished
         self.traceless: list[float] = []  # the moments of faults that a daemon cannot notice if it starts later
+        self.long_steps: list[float] = []  # after these, such a daemon also reaps what the others rely on
         self.lateness = 0.0  # by how much clock steps may delay an expiry
 
     def cut_zone(self, choice: int) -> str:
@@ -116,6 +117,8 @@ class Hazards:
         if seconds > 0:
             self.removals.append((began, boot_now()))
             self.traceless.append(boot_now())
+        if seconds > 2 * lease:
+            self.long_steps.append(boot_now())
         return f"by {seconds} s on {', '.join(map(str, servers))}"
 
     def _primaries(self) -> list[Server]:

@@ -32,9 +32,10 @@ local function reap(cautious, count)
   local cursor = type(stored) == 'string' and stored:match('^%d+') or '0'
   local portion = redis.pcall('HSCAN', KEYS[STATE], cursor, 'MATCH', LEDGER .. '*', 'COUNT', count)
   if portion.err then return end
-  local entries, ended = portion[2], {}
+  -- A daemon that has started since a step of the clock knows nothing of it, but the others still need those entries.
+  local entries, ended, ended_by = portion[2], {}, cautious - 2 * MAX_LEASE
   for i = 1, math.min(#entries, 2000), 2 do
-    if (tonumber(entries[i + 1]) or 0) <= cautious then ended[#ended + 1] = entries[i] end
+    if (tonumber(entries[i + 1]) or 0) <= ended_by then ended[#ended + 1] = entries[i] end
   end
   if ended[1] then redis.pcall('HDEL', KEYS[STATE], unpack(ended)) end
   redis.pcall('HSET', KEYS[STATE], STATE_REAPED, portion[1] .. ' ' .. string.format(INT, cautious))
