@@ -225,6 +225,10 @@ ClusterRecovery::SlotPast ClusterRecovery::PastOf(int slot, const NodeState& nod
   if (const std::optional<BootTime> lost = LostInMove(move, lost_at)) past.lost = now - *lost;
   past.seen = history_.SeenFor(slot);
   past.token = token_;
+  if (complete_at.has_value()) {
+    const BootTime until = node.shard->recovery.duty().leases().protected_until();
+    if (until > now) past.protected_for = until - now;
+  }
   past.max_lease = history_.max_lease();
   return past;
 }

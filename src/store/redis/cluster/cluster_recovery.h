@@ -121,6 +121,7 @@ class ClusterRecovery {
     std::optional<absl::Duration> vouched;  // an operator or the shard vouched that nothing is lost
     int64_t token = 0;                      // the greatest fencing token that was granted
     absl::Duration max_lease;               // the greatest --max-lease among the daemons
+    std::optional<absl::Duration> protected_for;  // as in slot_arg
   };
   SlotPast PastOf(int slot, const NodeState& node, BootTime now);
   struct OpenedSlot {

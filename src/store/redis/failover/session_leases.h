@@ -37,6 +37,7 @@ class SessionLeases {
 
   // A roster has ended a grace period that would have lasted until then.
   void ProtectUntil(BootTime until) { protected_until_ = std::max(protected_until_, until); }
+  BootTime protected_until() const { return protected_until_; }
   // For how long this release must not be carried out; zero if it may.
   absl::Duration ProtectedFor(const ReleaseOp& release, BootTime now) const;
 

@@ -171,6 +171,7 @@ inline constexpr absl::string_view kWatchCounted = "0";
 // When dead daemons were last removed from #alive.
 inline constexpr absl::string_view kSwept = "swept";
 // In front of a lock's key: until when that key is taken, even without a record (ledger.lua).
+// With the byte 31 between them: when the lock was last reclaimed.
 // Releases before 0.5.0 ignore these fields, and the next three.
 inline constexpr absl::string_view kLedger = "=";
 // The cursor at which the search for expired ledger entries continues, and when it last ran.

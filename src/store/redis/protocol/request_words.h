@@ -117,6 +117,7 @@ enum Position : size_t {
   kToken,     // the greatest fencing token that it has seen
   kMaxLease,  // the greatest --max-lease among the daemons
   kCautious,
+  kProtectedFor,  // what remains of a grace period that the shard's roster has ended
   kEnd
 };
 }

@@ -113,6 +113,7 @@ absl::Span<const Word> SharedWords() {
       {"OPEN_LAST_MARKER", LuaIndex(open_arg::kLastMarker), Side::kBoth},
       {"OPEN_MAX_LEASE", LuaIndex(open_arg::kMaxLease), Side::kBoth},
       {"SLOT_CAUTIOUS", LuaIndex(slot_arg::kCautious), Side::kBoth},
+      {"SLOT_PROTECTED_FOR", LuaIndex(slot_arg::kProtectedFor), Side::kBoth},
       {"SLOT_MAX_LEASE", LuaIndex(slot_arg::kMaxLease), Side::kBoth},
       {"OPEN_CLOCK", LuaIndex(open_arg::kClock), Side::kBoth},
       {"REGISTRY_LIFE", LuaIndex(registry_arg::kInstance), Side::kBoth},

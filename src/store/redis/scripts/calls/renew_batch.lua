@@ -6,6 +6,7 @@
 local calm = require('fast').calm
 local clock = require('fast').clock
 local fast_renew = require('fast').renew
+local ledger = require('ledger')
 local renew = require('renew')
 local state = require('state')
 
@@ -24,6 +25,7 @@ if audience then reply[1] = -now end
 
 -- The daemon has computed the fast path's deadlines, so its idea of the server's clock must be right.
 local timely = math.abs(now - expected_now) <= CLOCK_TOLERANCE
+local in_grace = call and call.grace > call.cautious
 local deadline, size -- each is that of the previous hold unless it is given
 local entries, cells = NEW_LIST, 0 -- for the ledger, of the fast path's renewals
 for i = FIRST_LOCK, #keys do
@@ -31,6 +33,7 @@ for i = FIRST_LOCK, #keys do
   at, deadline, size = next_at, its_deadline or deadline, its_size or size
   if record and timely and fast_renew(keys[i], hold_field, record, size, deadline) then
     entries[cells + 1], entries[cells + 2], cells = LEDGER .. keys[i], deadline, cells + 2
+    if in_grace then ledger.confirm(call, keys[i]) end
   else
     if cells > 0 then redis.call('HSET', keys[STATE], unpack(entries, 1, cells)) end -- one may be of this key
     cells = 0
@@ -42,6 +45,7 @@ for i = FIRST_LOCK, #keys do
     local code, a, b, granted, bound, fields = renew.run(call, {key = keys[i], owner = owner, id = hold_field:sub(3),
       who = who or record:match(WHO_PATTERN), lease = lease, key_bound = timely and lease >= LEAST_KNOWN_LEASE,
       count = count, token = token})
+    if in_grace and code == ANSWER_RENEWED then ledger.confirm(call, keys[i]) end
     local n = #reply
     reply[n + 1], reply[n + 2], reply[n + 3], reply[n + 4] = i - FIRST_LOCK, code, a or 0, b or 0
     reply[n + 5], reply[n + 6], reply[n + 7] = granted or 0, bound or 0, fields or 0

@@ -7,7 +7,7 @@
 -- any of the cluster, may have lost something), SLOT_LOSSES (of this server, when that was known), SLOT_LOST_FOR (ms since
 -- locks may have been lost while the slot moved; or empty), SLOT_SEEN (ms since it saw the marker; or empty),
 -- SLOT_VOUCHED (ms since the operator vouched that nobody holds; or empty),
--- SLOT_TOKEN, SLOT_MAX_LEASE (ms: the greatest that any node has reported lately), SLOT_CAUTIOUS
+-- SLOT_TOKEN, SLOT_MAX_LEASE (ms: the greatest that any node has reported lately), SLOT_CAUTIOUS, SLOT_PROTECTED_FOR
 -- Answers an opened_slot_row; or ANSWER_NEW_INCARNATION, now, 0: the server has lost data since it was met.
 local count_losses = require('losses')
 
@@ -46,6 +46,9 @@ local runs = grace > now or grace > 0 and grace_before > tonumber(ARGV[SLOT_CAUT
 redis.call('HSET', state, STATE_FORMAT, FORMAT, STATE_INCARNATION, inc,
   STATE_GRACE, string.format(INT, runs and grace or 0),
   STATE_MAX_LEASE, string.format(INT, span), STATE_OPENING, opening)
+if ARGV[SLOT_PROTECTED_FOR] ~= '' then
+  redis.call('HSET', state, STATE_PROTECTED, string.format(INT, now + ARGV[SLOT_PROTECTED_FOR]))
+end
 if tonumber(ARGV[SLOT_TOKEN]) > (tonumber(st[5] or 0) or math.huge) then
   redis.call('HSET', state, STATE_TOKEN, ARGV[SLOT_TOKEN])
 end

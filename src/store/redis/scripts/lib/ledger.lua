@@ -25,6 +25,18 @@ local function write(call, key, ends)
   return redis.call('HSET', call.state_key, LEDGER .. key, string.format(INT, ends))
 end
 
+-- Notes that the key's token is in use now. The entry is reaped like that of an expired lock.
+local function confirm(call, key) redis.pcall('HSET', call.state_key, LEDGER .. '\31' .. key, string.format(INT, call.now)) end
+
+-- Whether a hold that was `granted` then is left over from restored data. A roster has proved that every hold in use was reclaimed.
+local function is_stale(call, key, granted)
+  local protected, opening, confirmed = unpack(redis.call('HMGET', call.state_key, STATE_PROTECTED, STATE_OPENING,
+    LEDGER .. '\31' .. key))
+  if (tonumber(protected) or 0) <= call.cautious then return false end
+  local seconds, micros = string.match(opening, '^(%d+)%.(%d+)$')
+  return math.max(granted, tonumber(confirmed) or 0) < seconds * 1000 + math.floor(micros / 1000)
+end
+
 -- Looks at the next `count` or so entries, and removes those of expired locks. Grants call it now and then, and so look at more
 -- entries than they add. No request depends on it, so it ignores errors.
 local function reap(cautious, count)
@@ -47,4 +59,5 @@ local function reap_if_due(cautious, reaped)
   if math.abs(cautious - (reaped_at or 0)) >= (cursor == '0' and 8000 or 100) then reap(cautious, '64') end
 end
 
-return {taken_until = taken_until, write = write, reap = reap, reap_if_due = reap_if_due}
+return {taken_until = taken_until, write = write, confirm = confirm, is_stale = is_stale, reap = reap,
+  reap_if_due = reap_if_due}
