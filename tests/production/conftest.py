@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Fixtures: zones, stores as their manuals deploy them, and a table of figures at the end of the run."""
 
+from collections.abc import Callable
 from contextlib import closing
 
 import pytest
@@ -9,9 +10,11 @@ from framework.daemon import Daemon
 from framework.stores import STORES, Setup
 from framework.waiting import FIRST_START_TIMEOUT, TIMEOUT, boot_now, boot_to, until
 from framework.zones import Zones
+from orders import Figures, Orders
 
 MAX_LEASE = 60
 RENEWAL = 10
+SHORT_PAUSE = 10  # beyond the plain lock's: twice the aim, for a busy machine
 
 
 @pytest.fixture
@@ -46,19 +49,35 @@ def report(record_property):
 def compare(report):
     """Runs the order services on Holdfast and on the plain lock through `operation()`. Returns the figures of both."""
     def run(ours, plain, operation):
+        def await_orders():
+            since = boot_now()
+            until(lambda: ours.has_order_since(since) and plain.has_order_since(since), MAX_LEASE + TIMEOUT, "orders are handled again")
+
         until(lambda: ours.runs_every_job() and plain.runs_every_job(), TIMEOUT, "the jobs run")
 
         operation()
-        over_at = boot_now()
-        until(lambda: ours.has_order_since(over_at) and plain.has_order_since(over_at), MAX_LEASE + TIMEOUT, "orders are handled again")
+        await_orders()
         boot_to(boot_now() + RENEWAL + 5)  # by then, each holder has found out whether it still holds
+        await_orders()  # the pause may have begun after the operation returned
         until(lambda: ours.runs_every_job() and plain.runs_every_job(), TIMEOUT, "the jobs run again")
 
-        for name, service in (("Holdfast", ours), ("redis-py", plain)):
+        for name, service in (("Holdfast", ours), ("plain lock", plain)):
             service.stop()
             report(name, **service.figures()._asdict())
         assert ours.tokens_increase()
         return ours.figures(), plain.figures()
+
+    return run
+
+
+@pytest.fixture
+def check_routine(compare: Callable[..., tuple[Figures, Figures]]) -> Callable[..., None]:
+    """Holdfast keeps every lock through `operation()`, and pauses little longer than the plain lock, apart from a `full_grace` period."""
+    def run(service: Orders, plain_service: Orders, operation: Callable[[], None], full_grace: bool = False, keeps_locks: bool = True) -> None:
+        ours, plain = compare(service, plain_service, operation)
+        assert ours.overlaps == 0
+        assert ours.lost_locks == 0 or not keeps_locks
+        assert ours.seconds_without_grants <= plain.seconds_without_grants + SHORT_PAUSE + (MAX_LEASE if full_grace else 0)
 
     return run
 

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""order_service.py holdfast ADDRESS | redis-py NAME SENTINEL_PORT... | redis-py-direct PORT...
+"""order_service.py holdfast ADDRESS | redis-py NAME SENTINEL_PORT... | redis-py-direct PORT... | lease-table URL
 
-One instance of an order service, with either lock at its defaults. It handles short orders, and competes for a few jobs
+One instance of an order service, with one of these locks at its defaults. It handles short orders, and competes for a few jobs
 that run for as long as they hold their lock. It prints a line of JSON when work begins and ends, and exits when its
 input ends.
 """
@@ -12,9 +12,11 @@ import random
 import sys
 import threading
 import time
+import uuid
 from functools import partial
 
 import holdfast
+import psycopg2
 import redis
 import redis.sentinel
 
@@ -25,6 +27,12 @@ ORDER_SECONDS = 0.02
 LEASE = 30
 RENEWAL = 10
 TAG = "{fleet}"  # in a Cluster, all keys are on one shard, so no other hides its pause
+STATEMENTS = {
+    "acquire": """INSERT INTO leases VALUES (%(key)s, %(owner)s, now() + %(lease)s)
+                  ON CONFLICT (key) DO UPDATE SET owner = excluded.owner, expires = excluded.expires WHERE leases.expires < now()""",
+    "reacquire": "UPDATE leases SET expires = now() + %(lease)s WHERE key = %(key)s AND owner = %(owner)s",
+    "release": "DELETE FROM leases WHERE key = %(key)s AND owner = %(owner)s",
+}
 
 stop = threading.Event()
 printing = threading.Lock()
@@ -59,42 +67,76 @@ class PrimaryAmong(redis.sentinel.Sentinel):
             with contextlib.suppress(redis.RedisError):
                 if server.info("replication")["role"] == "master":
                     return "127.0.0.1", server.get_connection_kwargs()["port"]
+                server.connection_pool.disconnect(inuse_connections=False)  # its address may move
         raise redis.sentinel.MasterNotFoundError
 
 
-class PlainLocks:
-    """redis-py's lock, used with care: the holder renews it, retries, and stops when its lease has run out."""
+class RedisLeases:
+    """redis-py's lock. `call` raises ConnectionError if the outcome is unknown."""
 
-    def __init__(self, finder, name, *ports):
+    def __init__(self, finder: type[redis.sentinel.Sentinel], name: str, *ports: str) -> None:
         sentinels = finder([("127.0.0.1", int(port)) for port in ports], socket_timeout=1)
         self._primary = sentinels.master_for(name)
 
+    def call(self, verb: str, key: str, owner: str) -> bool:
+        lock = self._primary.lock(f"plain:{key}", timeout=LEASE)
+        lock.local.token = owner
+        try:
+            return bool(lock.acquire(blocking=False, token=owner) if verb == "acquire" else getattr(lock, verb)())
+        except redis.exceptions.LockNotOwnedError:
+            return False
+        except redis.RedisError as error:
+            self._primary.connection_pool.disconnect(inuse_connections=False)  # a demoted Cluster node keeps them open
+            raise ConnectionError from error
+
+
+class TableLeases(threading.local):
+    """A row of the table `leases` for each lock, and a connection for each thread."""
+
+    def __init__(self, url: str) -> None:
+        self._url, self._connection = url, None
+
+    def call(self, verb: str, key: str, owner: str) -> bool:
+        try:
+            self._connection = self._connection or psycopg2.connect(self._url, target_session_attrs="read-write")
+            with self._connection, self._connection.cursor() as cursor:
+                cursor.execute(STATEMENTS[verb], {"key": key, "owner": owner, "lease": f"{LEASE} s"})
+                return cursor.rowcount == 1
+        except (psycopg2.OperationalError, psycopg2.InterfaceError) as error:
+            self._connection = None
+            raise ConnectionError from error
+
+
+class PlainLocks:
+    """A plain lease, used with care: the holder renews it, retries, and stops when it has run out."""
+
+    def __init__(self, leases, *arguments):
+        self._leases = leases(*arguments)
+
     @contextlib.contextmanager
     def lock(self, key):
-        lock = self._primary.lock(f"plain:{key}", timeout=LEASE)
+        call = partial(self._leases.call, key=key, owner=uuid.uuid4().hex)
         renewed_at = retry_at = now()
 
         def is_held():
             nonlocal renewed_at, retry_at
             if (asked_at := now()) > max(renewed_at + RENEWAL, retry_at):
                 try:
-                    lock.reacquire()
+                    if not call("reacquire"):
+                        return False
                     renewed_at = asked_at
-                except redis.exceptions.LockNotOwnedError:
-                    return False
-                except redis.RedisError:
+                except ConnectionError:
                     retry_at = now() + 1
             return now() < renewed_at + LEASE
 
         try:
-            acquired = lock.acquire(blocking=False)
-        except redis.RedisError:
+            acquired = call("acquire")
+        except ConnectionError:
             acquired = False
-            self._primary.connection_pool.disconnect(inuse_connections=False)  # a demoted Cluster node keeps them open
         yield is_held if acquired else None, None
         if acquired:
-            with contextlib.suppress(redis.RedisError):
-                lock.release()
+            with contextlib.suppress(ConnectionError):
+                call("release")
 
 
 def say(**event):
@@ -127,8 +169,9 @@ def run_job(locks, number):
 
 
 def main(kind, *arguments):
-    locks = {"holdfast": HoldfastLocks, "redis-py": partial(PlainLocks, redis.sentinel.Sentinel),
-             "redis-py-direct": partial(PlainLocks, PrimaryAmong, "")}[kind](*arguments)
+    locks = {"holdfast": HoldfastLocks, "redis-py": partial(PlainLocks, RedisLeases, redis.sentinel.Sentinel),
+             "redis-py-direct": partial(PlainLocks, RedisLeases, PrimaryAmong, ""),
+             "lease-table": partial(PlainLocks, TableLeases)}[kind](*arguments)
     threads = [threading.Thread(target=handle_orders, args=[locks]) for _ in range(2)]
     threads += [threading.Thread(target=run_job, args=[locks, number]) for number in range(JOBS)]
     for thread in threads:

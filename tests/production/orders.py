@@ -6,6 +6,7 @@ import json
 import pathlib
 import subprocess
 import sys
+from contextlib import ExitStack
 from typing import NamedTuple
 
 from framework import ROOT
@@ -13,6 +14,7 @@ from framework.daemon import Daemon
 from framework.process import Program
 from framework.sentinel_group import NAME
 from framework.waiting import FIRST_START_TIMEOUT, boot_now
+from framework.zones import Zones
 
 SERVICE = pathlib.Path(__file__).with_name("order_service.py")
 JOBS = 5
@@ -38,6 +40,11 @@ class Orders:
     def on_redis_py(cls, stack, zones, sentinels=(), servers=()):
         """Takes the ports of the sentinels, or of the servers that can be the primary."""
         words = ("redis-py", NAME, *sentinels) if sentinels else ("redis-py-direct", *servers)
+        return cls.in_each_zone(stack, zones, *words)
+
+    @classmethod
+    def in_each_zone(cls, stack: ExitStack, zones: Zones, *words: object) -> "Orders":
+        """`words` are the service's arguments."""
         return cls(stack, [(words, zones.link(zone, distance).env) for zone, distance in enumerate(DISTANCES)])
 
     def __init__(self, stack, instances):

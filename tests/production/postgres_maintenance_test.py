@@ -16,6 +16,7 @@ from orders import Orders
 
 MAX_LEASE = 60
 RENEWAL = 10
+AWAY = 2
 
 
 def create_schema(server: PostgresServer) -> None:
@@ -27,6 +28,25 @@ def create_schema(server: PostgresServer) -> None:
 def await_orders(orders: Orders) -> None:
     since = boot_now()
     until(lambda: orders.has_order_since(since), MAX_LEASE + TIMEOUT, "orders are handled")
+
+
+@pytest.mark.parametrize("successor", ["itself", "asynchronous standby", "synchronous standby"])
+def test_the_primary_shuts_down(stack: ExitStack, zones: Zones, check_routine: Callable[..., None], successor: str) -> None:
+    primary = stack.enter_context(PostgresServer(zones=zones))
+    create_schema(primary)
+    primary.sql("CREATE TABLE leases (key text PRIMARY KEY, owner text, expires timestamptz)")
+    standby = stack.enter_context(PostgresServer(standby_of=primary, zones=zones, zone=1))
+    if successor == "synchronous standby":
+        primary.require(standby)
+
+    def replace() -> None:
+        primary.shut_down()
+        boot_to(boot_now() + AWAY)
+        (primary.start if successor == "itself" else standby.promote)()
+
+    # A link accepts connections for a server that is down, and libpq then tries no later host.
+    check_routine(Orders.on_holdfast(stack, zones, url_of(primary, standby, user="daemon_role")),
+                  Orders.in_each_zone(stack, zones, "lease-table", url_of(standby, primary)), replace)
 
 
 @pytest.mark.parametrize("way", BACKUPS)
