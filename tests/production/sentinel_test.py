@@ -4,10 +4,11 @@
 import pytest
 import redis
 
+from framework.daemon import Daemon
 from framework.raw_session import RawSession
 from framework.sentinel_group import NAME
 from framework.unary_client import UnaryClient
-from framework.waiting import TIMEOUT, boot_now, boot_to, stays
+from framework.waiting import TIMEOUT, boot_now, boot_to, stays, until
 from orders import Orders
 
 MAX_LEASE = 60
@@ -41,10 +42,10 @@ def test_lost_data_gives_an_overlap_only_with_the_plain_lock(run_orders):
     assert plain.overlaps > 0 and plain.lost_locks > 0
 
 
-def replace_primary(store, zones):
-    """Cuts off zone 0, where the primary and one sentinel keep running."""
+def replace_primary(store, zones, *others):
+    """Cuts off zone 0, where the primary and one sentinel keep running, together with the `others`."""
     former = store.leader()
-    zones.cut_off(0)
+    zones.cut_off(0, *others)
     assert any(store.leader() != former for _ in each_second(ELECTION_TIMEOUT)), "the other sentinels promote a replica"
 
 
@@ -87,6 +88,31 @@ def test_a_daemon_that_returns_to_the_replaced_primary_neither_grants_nor_reclai
     for _ in each_second(MAX_LEASE):  # by then, a grace period on the old primary would have ended
         assert kept.is_valid()
         assert not inside.is_granted("kept")
+
+
+@pytest.mark.parametrize("starts", ["before the cut", "after the failover"])
+def test_a_daemon_of_the_replaced_primary_grants_only_once_the_successors_roster_has_it(starts, stack, zones, start_store, start_daemon):
+    store = start_store("sentinel")
+    keeper, _ = (start_daemon(store, zones.link(zone, 0.001)) for zone in (1, 2))
+    if starts == "after the failover":
+        replace_primary(store, zones, 3)
+    stray = stack.enter_context(Daemon(store.url, env=zones.link(3, 0.001).env, ready=starts == "before the cut"))
+    if starts == "before the cut":
+        replace_primary(store, zones, 3)
+    inside, outside = (stack.enter_context(UnaryClient(address)) for address in (stray.address, keeper))
+    kept = stack.enter_context(RawSession(keeper, ttl=30)).acquire("kept", wait=MAX_LEASE + TIMEOUT, within=MAX_LEASE + TIMEOUT)
+    for _ in each_second(MAX_LEASE + RENEWAL):  # by then, the keepers' seats would have expired on the old primary
+        assert kept.is_valid()
+        assert not inside.is_granted("kept")
+
+    zones.cut_off(0)
+    until(lambda: inside.is_granted("free"), MAX_LEASE + TIMEOUT, "it grants on the successor")
+    inside.acquire("orphan", lease=MAX_LEASE)
+    stray.kill()
+    with redis.Redis("127.0.0.1", store.leader()) as successor:
+        assert successor.exists("holdfast:default:orphan")
+        successor.flushall()
+    stays(lambda: not outside.is_granted("orphan"), 2 * RENEWAL, "the grace period waits for the killed daemon")
 
 
 @pytest.mark.parametrize("down", ["sentinels", "replicas"])

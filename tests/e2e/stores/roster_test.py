@@ -2,14 +2,18 @@
 """After Redis restarts empty, the daemons that remember each other end the grace period, unless a lease is unaccounted for."""
 
 import signal
+from contextlib import closing
+from functools import partial
 
 import pytest
 
 from framework.daemon import Daemon
 from framework.raw_session import RawSession
+from framework.redis_server import RedisNode
+from framework.relay import Relay
 from framework.requests import Refused, outcome
 from framework.unary_client import UnaryClient
-from framework.waiting import TIMEOUT, until
+from framework.waiting import TIMEOUT, boot_now, until
 
 LONG = 600
 STATE = "holdfast:#state"
@@ -119,3 +123,38 @@ def test_a_lock_that_was_released_elsewhere_and_granted_again_delays_nothing(kee
     until(lambda: redis_server.client.exists("holdfast:default:k"), TIMEOUT, "the newer lock is restored")
     first.program.go_on()
     one.acquire("free", wait=TIMEOUT)
+
+
+def test_every_daemon_grants_after_a_pause_that_outlasts_all_seats(stack, redis_server):
+    # The first one never reports, so the pause is a full one.
+    daemons = [stack.enter_context(Daemon(redis_server.url, "--max-lease=3s", *flags)) for flags in (["--no-grace", "--roster=off"], [], [], [])]
+    until(lambda: len(roster_words(redis_server)) == 10, TIMEOUT, "three daemons have a seat")
+    lost_at = boot_now()
+    redis_server.restart()
+    for daemon in daemons:
+        with UnaryClient(daemon.address) as client:
+            until(partial(client.is_granted, daemon.address), TIMEOUT, "it grants")
+        assert boot_now() - lost_at > 2
+
+
+def test_a_sessionless_lock_is_restored_after_a_failover_and_again_after_a_restart(stack, folder, redis_server):
+    former = stack.enter_context(RedisNode(folder)).start()
+    redis_server.client.replicaof("127.0.0.1", former.port)
+    until(lambda: redis_server.client.info("replication")["master_link_status"] == "up", TIMEOUT, "the replica is in sync")
+    address = stack.enter_context(closing(Relay(("127.0.0.1", 0), ("127.0.0.1", former.port))))
+    daemons = [stack.enter_context(Daemon(f"redis://127.0.0.1:{address.port}", f"--max-lease={LONG}s", "--no-grace")) for _ in range(2)]
+    client, rival = (stack.enter_context(UnaryClient(daemon.address)) for daemon in daemons)
+    lock = client.acquire("k", lease=LONG)
+    until(lambda: len(roster_words(redis_server)) == 8, TIMEOUT, "two daemons have a seat")
+    opening = roster_words(redis_server)[0]
+
+    former.kill()
+    redis_server.client.replicaof("NO", "ONE")
+    address.lead_to(redis_server.socket)
+    until(lambda: len(words := roster_words(redis_server)) == 8 and words[0] != opening, TIMEOUT, "both have a seat on the successor")
+    for each in (client, rival):  # so each has read the response that gave it the seat
+        each.inspect("k")
+    redis_server.restart()
+    rival.acquire("free", wait=TIMEOUT)
+    assert outcome(rival.try_acquire("k")) == "BUSY"
+    client.renew(lock)
