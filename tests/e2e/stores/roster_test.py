@@ -158,3 +158,11 @@ def test_a_sessionless_lock_is_restored_after_a_failover_and_again_after_a_resta
     rival.acquire("free", wait=TIMEOUT)
     assert outcome(rival.try_acquire("k")) == "BUSY"
     client.renew(lock)
+
+
+def test_a_roster_has_each_daemon_of_a_large_registry(keepers, redis_server):
+    entry = f"{(redis_server.client.time()[0] + LONG) * 1000} "
+    redis_server.client.hset("holdfast:#daemons", mapping={f"silent/{number}:1000": entry for number in range(300)})
+    await_new_roster(redis_server)
+    redis_server.restart()
+    assert_waits_for(keepers, "daemon silent, ")

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "src/store/redis/net/unreachable.h"
 #include "src/store/redis/protocol/answer_shape.h"
 
@@ -187,9 +188,11 @@ RosterDuty::Status RecoveryDriver::ReadRoster(const redisReply& row, bool in_gra
                             .kept_for = left(kKeptUntil),
                             .protected_for = left(kProtected),
                             .awaited = std::string(TextOf(row.element[kAwaited]))};
-  std::vector<std::string> texts = TextsOf(*row.element[kEntries]);
+  const std::vector<std::string> texts = TextsOf(*row.element[kEntries]);
   for (size_t i = 0; i + 1 < texts.size(); i += 2) {
-    status.response.entries.push_back({std::move(texts[i]), std::move(texts[i + 1])});
+    for (const absl::string_view name : absl::StrSplit(texts[i], ' ')) {
+      status.response.entries.push_back({std::string(name), texts[i + 1]});
+    }
   }
   return status;
 }

@@ -265,7 +265,7 @@ enum Cell : size_t {
   kWanted,  // down to kKeeps, as in Roster::Response
   kConfirmed,
   kVouchedUntil,
-  kEntries,  // names and reports by turns
+  kEntries,  // names and reports by turns; names with one report may be joined by spaces
   kNumber,
   kKeeps,
   kToken,   // the last fencing token

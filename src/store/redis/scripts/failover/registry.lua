@@ -63,6 +63,7 @@ if ARGV[REGISTRY_LEAVES] ~= '' then
   local owes = grace > cautious and not reclaimed
   local holds_until = ARGV[REGISTRY_LEAVES] == '0' and 0 or now + ARGV[REGISTRY_LEAVES]
   redis.call('HSET', KEYS[DAEMONS], life, string.format(INT, holds_until) .. ' ' .. (owes and '' or SIGNED_OFF))
+  if holds_until == 0 and redis.call('HLEN', KEYS[DAEMONS]) > 200 then redis.call('HDEL', KEYS[DAEMONS], life) end
   if not has_said then shorten_grace() end
   -- Data that lacks this call waits for this daemon in vain, so its successor need not wait for a missing replica.
   if ARGV[REGISTRY_RESET] ~= '0' and redis.call('EXISTS', KEYS[REPLICAS]) == 1 then
@@ -108,10 +109,15 @@ if newly then shorten_grace() end
 local function list_entries()
   local entries, suffix = {}, ' ' .. opening
   local written_here = grace > cautious and string.match(opening, '^%d+') * 1000 + 2 * span + 2 * PAUSE or 0
-  registration.visit_entries(cautious, function(name, holds_until, word)
-    local report = grace > cautious and string.sub(word, -#suffix) == suffix and string.sub(word, 1, -#suffix - 1)
-    if report or holds_until >= written_here then entries[#entries + 1], entries[#entries + 2] = name, report or '' end
-  end)
+  -- An expired entry in a roster only prolongs a pause, so most rosters of a large registry are not checked for them.
+  if grace <= cautious and roster.number % 8 ~= 0 and redis.call('HLEN', KEYS[DAEMONS]) > 200 then
+    entries = {table.concat(redis.call('HKEYS', KEYS[DAEMONS]), ' '), ''}
+  else
+    registration.visit_entries(cautious, function(name, holds_until, word)
+      local report = grace > cautious and string.sub(word, -#suffix) == suffix and string.sub(word, 1, -#suffix - 1)
+      if report or holds_until >= written_here then entries[#entries + 1], entries[#entries + 2] = name, report or '' end
+    end)
+  end
   if math.max(roster.partial_until, roster.mixed_until) > cautious or registration.is_of_shard() and roster.stable_at > now then
     entries[#entries + 1], entries[#entries + 2] = '?', ''
   end
