@@ -24,7 +24,7 @@ def _name(use):
 def _missed_a_wipe(use, earlier, wiped_at):
     """Only a daemon that reached the store before it was wiped, or before its clock stepped, can notice that."""
     starts = [moment for moment in use.daemon.started_at if moment < use.began]
-    return any(earlier.began < wipe < starts[-1] + _CONNECTING for wipe in wiped_at if wipe < use.began)
+    return any(earlier.began < wipe < max(starts, default=use.began) + _CONNECTING for wipe in wiped_at if wipe < use.began)
 
 
 def _granted_twice(uses, wiped_at):
