@@ -68,6 +68,7 @@ class Scenario {
   void Flush();
   void Evict();
   void DeleteRegistry();
+  void ClearSlowly();
   void StepClock();
   void Stall();
   void LagReplica();
@@ -162,6 +163,7 @@ void Scenario::InjectFault() {
       {"flush", 1, &Scenario::Flush},
       {"eviction", 6, &Scenario::Evict},
       {"deleted registry", 5 * replicated, &Scenario::DeleteRegistry},
+      {"slow clear", in_cluster_ || has_sentinels_ ? 0U : 6U, &Scenario::ClearSlowly},
       {"stall", 2, &Scenario::Stall},
       {"lag", 5 * replicated, &Scenario::LagReplica},
       {"replica restart", 2 * replicated, &Scenario::RestartReplica},
@@ -444,6 +446,15 @@ void Scenario::DeleteRegistry() {
   servers_.Kill(primary);
   PromoteAny(shard);
   RestartLater(primary);
+}
+
+// The state goes first, and the records once the roster may have ended the grace period.
+void Scenario::ClearSlowly() {
+  Server& primary = servers_.PrimaryOf(0);
+  primary.data.RemoveIf([](const std::string& key, bool) { return key == "holdfast:#state"; });
+  servers_.OnWrite(primary);
+  world_.Run(world_.Millis(1000, 2000));
+  servers_.Evict(0, {});
 }
 
 // Only daemons that have seen the clock before can allow for a step. So the scenario's other faults

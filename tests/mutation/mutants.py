@@ -29,6 +29,7 @@ DRAIN = ("e2e", "sessions/drain_test.py")
 DAEMONS = ("e2e", "locks/other_daemons_test.py")
 
 MUTANTS = [
+    ("ledger-restored", ("e2e", "stores/roster_test.py"), "ledger.lua", "if ttl > 0 then", "if false then"),
     ("admin-rpc-unchecked", RIGHTS, "guarded_service.cc", "rule == RpcRule::kAdmin", "false"),
     ("plaintext-token-accepted", ACCESS, "access_control.cc", "!peer.confidential", "false"),
     ("proxy-close-frees", DEATH, "handshake.cc", "cut_ || options_.behind_proxy", "cut_"),

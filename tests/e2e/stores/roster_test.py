@@ -166,3 +166,13 @@ def test_a_roster_has_each_daemon_of_a_large_registry(keepers, redis_server):
     await_new_roster(redis_server)
     redis_server.restart()
     assert_waits_for(keepers, "daemon silent, ")
+
+
+def test_a_lock_stays_taken_when_a_cache_clear_removes_the_state_and_later_its_record(keepers, redis_server):
+    (_, one), (_, other) = keepers
+    one.acquire("k", lease=LONG, mode="MODE_SHARED")
+    redis_server.client.pexpire("holdfast:default:k", 2 * LONG * 1000)  # so that no renewal moves it
+    redis_server.client.delete(STATE)
+    other.acquire("free", wait=TIMEOUT)
+    redis_server.client.delete("holdfast:default:k")
+    assert outcome(other.try_acquire("k")) == "BUSY"

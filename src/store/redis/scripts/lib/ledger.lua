@@ -25,8 +25,14 @@ local function write(call, key, ends)
   return redis.call('HSET', call.state_key, LEDGER .. key, string.format(INT, ends))
 end
 
--- Notes that the key's token is in use now. The entry is reaped like that of an expired lock.
-local function confirm(call, key) redis.pcall('HSET', call.state_key, LEDGER .. '\31' .. key, string.format(INT, call.now)) end
+-- Notes that the key's token is in use now, in an entry that is reaped like that of an expired lock. The record may have
+-- outlived the state, so its own entry is restored too.
+local function confirm(call, key)
+  redis.call('HDEL', call.state_key, '') -- a full server lets a script go on once it has written
+  redis.call('HSET', call.state_key, LEDGER .. '\31' .. key, string.format(INT, call.now))
+  local ttl = redis.call('PTTL', key)
+  if ttl > 0 then redis.call('HSETNX', call.state_key, LEDGER .. key, string.format(INT, call.now + ttl)) end
+end
 
 -- Whether a hold that was `granted` then is left over from restored data. A roster has proved that every hold in use was reclaimed.
 local function is_stale(call, key, granted)
