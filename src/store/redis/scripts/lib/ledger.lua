@@ -34,7 +34,7 @@ local function confirm(call, key)
   if ttl > 0 then redis.call('HSETNX', call.state_key, LEDGER .. key, string.format(INT, call.now + ttl)) end
 end
 
--- Whether a hold that was `granted` then is left over from restored data. A roster has proved that every hold in use was reclaimed.
+-- Whether a hold that was `granted` then is left over from restored data. By the roster, every hold in use was reclaimed.
 local function is_stale(call, key, granted)
   local protected, opening, confirmed = unpack(redis.call('HMGET', call.state_key, STATE_PROTECTED, STATE_OPENING,
     LEDGER .. '\31' .. key))
