@@ -28,6 +28,10 @@ void RosterDuty::OnRegistered(BootTime now) {
   unconfirmed_until_ = BootTime();
 }
 
+absl::Duration RosterDuty::IdleInterval() const {
+  return (roster_.takes_part() ? term_ : Roster::kLongestTerm) / 4;
+}
+
 BootTime RosterDuty::NextCall() const {
   const bool has_new_join = read_join_.has_value() && registration_.last_join > *read_join_;
   return has_new_join && !next_call_.is_infinite() ? sent_ : next_call_;
@@ -65,12 +69,12 @@ std::optional<std::string> RosterDuty::OnResponse(const Rows& row, BootTime now)
   unconfirmed_until_ = roster_.is_member() ? BootTime() : roster_.member_by();
 
   const absl::Duration backoff = std::max((now - registered_at_) / 2, kShortestInterval);
-  absl::Duration interval = term_ / 4;
+  absl::Duration interval = IdleInterval();
   if (row.Bool("busy")) {
     interval = kShortestInterval;
   } else if (!roster_.is_member()) {
     interval = std::min(backoff, kWaitingInterval);
-  } else if (!was_member || roster_.IsUrgent()) {
+  } else if ((!was_member && roster_.takes_part()) || roster_.IsUrgent()) {
     interval = absl::ZeroDuration();
   } else if (in_grace || (!keeps && seats > 0)) {
     interval = std::min(backoff, interval);

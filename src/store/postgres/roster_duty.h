@@ -31,13 +31,15 @@ class RosterDuty {
   Statement TakeCall(const std::string& schema, int64_t unix_ms, BootTime now);
   // Returns a line for the log, once for each daemon that a grace period waits for.
   std::optional<std::string> OnResponse(const Rows& row, BootTime now);
-  void OnFailure(BootTime now) { next_call_ = now + term_ / 4; }
+  void OnFailure(BootTime now) { next_call_ = now + IdleInterval(); }
 
   bool is_keeper() const { return is_keeper_; }
   // Until when it may not grant unless it is confirmed; BootTime() for a member.
   BootTime unconfirmed_until() const { return unconfirmed_until_; }
 
  private:
+  absl::Duration IdleInterval() const;
+
   Registration& registration_;
   const absl::Duration term_;
   Roster roster_;
