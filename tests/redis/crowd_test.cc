@@ -21,10 +21,7 @@ class CrowdTest : public RedisTest {
  protected:
   void SetUp() override {
     StartServer();
-    if (server_ == nullptr) return;
-    RedisStoreOptions options = NoGrace();
-    options.uses_roster = false;  // a keeper reads one more whole hash
-    client_ = Up(options);
+    if (server_ != nullptr) client_ = Up(NoGrace());
   }
 
   static AcquireOp Reader(size_t n, absl::Duration lease = absl::Seconds(25)) {

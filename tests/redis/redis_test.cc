@@ -44,6 +44,7 @@ RedisStoreOptions RedisTest::Options() {
   options.prefix = "t:";
   options.max_lease = absl::Seconds(30);
   options.reply_timeout = kTestTimeout;
+  options.uses_roster = false;  // taking a seat would race with the tests that count commands
   options.random = [] { return uint64_t{0}; };
   options.clock = &loop_.clock();
   options.log = [this](redis::LogLevel level, absl::string_view text) {
