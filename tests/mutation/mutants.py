@@ -213,7 +213,7 @@ REMOVED_RULES = [
         ("reclaim.lua", "(lock.mode == MODE_PERMIT or lock.mode == MODE_SHARED and", "(lock.mode ~= MODE_EXCLUSIVE and")]),
     ("second-failover", ADDRESS, [
         ("grace_rule.lua", " or facts.grace > now and 'the previous primary was still in a grace period'", ""),
-        ("recovery.cc", "has_replicas_ || IsSessionless(request)", "has_replicas_"),
+        ("recovery.cc", "has_replicas_ || duty_.wants_seat() || IsSessionless(request)", "has_replicas_"),
         ANY_ORIGIN]),
     ("reassigned-slots", CLUSTER, [
         ("cluster_recovery.cc", "LostInMove(move, lost_at))", "LostInMove(move, lost_at); lost && history_.SeenFor(slot))")]),
