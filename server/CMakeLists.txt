@@ -19,7 +19,8 @@ holdfast_library(holdfast_server RECURSE EXCLUDE main.cc ${left_out}
   DEPS holdfast_session holdfast_codec holdfast_engine holdfast_store holdfast_store_memory holdfast_store_redis holdfast_store_redlock
        holdfast_store_versioned holdfast_store_zookeeper holdfast_store_etcd holdfast_store_postgres
        holdfast_proto holdfast_base holdfast_version gRPC::grpc++ spdlog::spdlog CLI11::CLI11
-       yaml-cpp::yaml-cpp nlohmann_json::nlohmann_json PkgConfig::libuv admin_libraries http_libraries)
+       yaml-cpp::yaml-cpp nlohmann_json::nlohmann_json PkgConfig::libuv admin_libraries http_libraries
+       absl::failure_signal_handler absl::stacktrace ${CMAKE_DL_LIBS})
 holdfast_private_messages(holdfast_server fleet/records.proto)
 holdfast_private_messages(holdfast_server grpc/status_details.proto)
 file(GLOB web_files CONFIGURE_DEPENDS admin/web/*.html admin/web/*.css admin/web/*.js admin/web/*.svg)

@@ -18,6 +18,7 @@
 #include "server/config/store_factory.h"
 #include "server/config/tls_files.h"
 #include "server/daemon.h"
+#include "server/process/crash_report.h"
 #include "server/process/stdin_watch.h"
 #include "server/process/system_files.h"
 #include "src/base/grpc_polling.h"
@@ -81,6 +82,7 @@ int main(int argc, char** argv) {
   using namespace holdfast::server;
   // As Debian builds it, Abseil looks for deadlocks at each lock that gRPC takes.
   absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
+  ReportCrashes();
   UseSystemFiles();
   holdfast::ReadGrpcOnWaitingThreads(GRPC_CPP_VERSION_MINOR);
   const std::vector<std::string> arguments(argv + 1, argv + argc);

@@ -58,7 +58,7 @@ jobs:
       options: --init --privileged # for chroot and mounts
       volumes: ['/var/lib/containers'] # buildah's overlay cannot be on Docker's
     steps:
-      - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates curl git make
+      - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates curl git make python3
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # the upgrade checks build the previous release
@@ -77,3 +77,4 @@ jobs:
           path: |
             build-dist/holdfast*
             build-dist/SHA256SUMS
+            build-dist/symbols
