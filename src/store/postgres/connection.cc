@@ -95,6 +95,27 @@ absl::StatusOr<std::vector<Parameters>> SplitByHost(const Parameters& parameters
   return hosts;
 }
 
+PGconn* Connect(const Parameters& parameters, decltype(&PQconnectdbParams) connect) {
+  std::vector<const char*> keywords;
+  std::vector<const char*> values;
+  for (const auto& [keyword, value] : parameters) {
+    keywords.push_back(keyword.c_str());
+    values.push_back(value.c_str());
+  }
+  keywords.push_back(nullptr);
+  values.push_back(nullptr);
+  return connect(keywords.data(), values.data(), /*expand_dbname=*/0);
+}
+
+// From the password file. libpq reads that before it rejects the address, so nothing is sent.
+std::string PasswordOfLocalhost(Parameters parameters) {
+  parameters["host"] = "localhost";
+  parameters["hostaddr"] = "none";
+  const std::unique_ptr<PGconn, decltype(&PQfinish)> unused(
+      Connect(parameters, PQconnectStartParams), PQfinish);
+  return std::string(absl::NullSafeStringView(PQpass(unused.get())));
+}
+
 }  // namespace
 
 absl::StatusOr<std::vector<Parameters>> HostsOf(const PostgresUrl& url,
@@ -164,16 +185,15 @@ absl::StatusOr<std::unique_ptr<Connection>> Connection::Open(const Parameters& p
   // Without a hook, OpenSSL asks for a key's pass phrase on the terminal.
   static std::once_flag once;
   std::call_once(once, PQsetSSLKeyPassHook_OpenSSL, PQdefaultSSLKeyPassHook_OpenSSL);
-  std::vector<const char*> keywords;
-  std::vector<const char*> values;
-  for (const auto& [keyword, value] : parameters) {
-    keywords.push_back(keyword.c_str());
-    values.push_back(value.c_str());
-  }
-  keywords.push_back(nullptr);
-  values.push_back(nullptr);
-  PGconn* const opened = PQconnectdbParams(keywords.data(), values.data(), /*expand_dbname=*/0);
+  PGconn* const opened = Connect(parameters, PQconnectdbParams);
   auto connection = std::make_unique<Connection>(opened);
+  // libpq takes a socket for localhost only in its own default folder, which differs between
+  // builds.
+  if (PQconnectionNeedsPassword(opened) != 0 && absl::StartsWith(PQhost(opened), "/")) {
+    Parameters local = parameters;
+    local["password"] = PasswordOfLocalhost(parameters);
+    if (!local["password"].empty()) return Open(local);
+  }
   if (PQstatus(opened) != CONNECTION_OK || PQsetnonblocking(opened, 1) != 0) {
     const absl::Status why = connection->WhyBroken();
     // With hostaddr, libpq's message lacks the name.
