@@ -112,7 +112,7 @@ def test_a_parent_chart_includes_the_sidecar(cluster, new_namespace, folder, red
 
 def test_the_documented_command_accepts_the_commas_of_a_sentinel_url(cluster, new_namespace, folder, redis_server):
     url = "redis+sentinel://a:26379,b:26379,c:26379/mymaster"
-    command = re.search(r"^helm (install (.*\\\n)*.*)", (ROOT / "docs/helm.md").read_text(), re.MULTILINE)[1]
+    command = re.search(r"^helm (install (.*\\\n)*.*)", (ROOT / "docs/kubernetes.md").read_text(), re.MULTILINE)[1]
     command = re.sub(r"store\.url=\S+", f"store.url={url}", command.replace("\\\n", ""))
     namespace = new_namespace()
     cluster.helm("-n", namespace, *(CHART if word == "deploy/helm/holdfast" else word for word in shlex.split(command)))

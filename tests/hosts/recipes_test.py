@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The code of docs/recipes.md, on two instances."""
+"""The code of client/python/RECIPES.md, on two instances."""
 
 import contextlib
 import json
@@ -15,7 +15,7 @@ from framework.redis_server import RedisServer
 from framework.waiting import until
 from harness import HERE, Instance, status, variants
 
-PAGE = (HERE.parents[1] / "docs/recipes.md").read_text()
+PAGE = (HERE.parents[1] / "client/python/RECIPES.md").read_text()
 SHIP = ("POST", "/orders/1/ship")
 fastapi = pytest.mark.skipif("fastapi" not in os.environ["HOSTS"].split(), reason="the host was not named")
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The application around the recipes of docs/recipes.md. Work on order or account 1 increments the counter."""
+"""The application around the recipes of client/python/RECIPES.md. Work on order or account 1 increments the counter."""
 
 import asyncio
 import os

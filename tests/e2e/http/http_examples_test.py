@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Real curl, PHP and Ruby clients, with the code from docs/http.md and examples/."""
+"""Real curl, PHP and Ruby clients, with the code from the manual and examples/."""
 
 import json
 import os
@@ -39,7 +39,7 @@ def api(stack: ExitStack, memory: str) -> Api:
 
 
 def example(api: Api, language: str) -> Program:
-    page = (ROOT / "docs/http.md").read_text()
+    page = (ROOT / "docs" / ("http.md" if language == "sh" else f"{language}.md")).read_text()
     code = re.findall(rf"^```{language}\n(.*?)^```", page, re.MULTILINE | re.DOTALL)[0]
     if language == "sh":
         return Program([*COMMANDS["sh"], code.replace("7422", api.url.rpartition(":")[2])], env={"no_proxy": "*"})
