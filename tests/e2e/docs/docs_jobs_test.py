@@ -27,8 +27,7 @@ def store(memory):
 
 
 def test_a_cron_job_that_hangs_is_stopped_and_reported(jobs):
-    (line,) = blocks("crontab")
-    assert blocks("crontab", "production.md") == [line]
+    (line,) = blocks("crontab", "production.md")
     command = localized(line.split(maxsplit=5)[5]).replace("=4h", "=2s").replace("=10m", "=1s")
     jobs.script("report", "#!/bin/sh\nexec sleep 600\n")
     code, _, errors = jobs.run(command)

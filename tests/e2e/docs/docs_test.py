@@ -216,7 +216,8 @@ def test_the_documented_redis_permissions_suffice(redis_server, folder):
     redis_server.client.execute_command(*shlex.split(blocks("docs/stores/redis.md", "redis")[0]))
     with Daemon(redis_server.url.replace("://", "://holdfast:PASSWORD@"), "--no-grace") as daemon:
         waiting = ["holdfast acquire busy --lease=500ms", "holdfast run busy --fifo --wait=30s -- true"]
-        shell("\n".join(commands("docs/shell.md", "holdfast") + commands("docs/fleet.md", "holdfast") + waiting), folder, daemon.address)
+        inspecting = ["holdfast acquire invoices", *commands("docs/troubleshooting.md", "holdfast"), "holdfast force-release invoices --immediate"]
+        shell("\n".join(commands("docs/shell.md", "holdfast") + inspecting + waiting), folder, daemon.address)
     assert [denied["object"] for denied in redis_server.client.acl_log() if "config" not in denied["object"]] == []
 
 
