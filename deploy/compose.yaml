@@ -2,7 +2,7 @@
 #
 # The daemon with a Redis that keeps the locks through its own restarts:
 #   HOLDFAST_NO_GRACE=true docker compose -f deploy/compose.yaml up -d
-# The variable is for the very first start: it vouches that nobody holds anything. Leave it out later.
+# The variable skips the grace period. Set it only for the first start, when no lock is held.
 name: holdfast
 
 services:

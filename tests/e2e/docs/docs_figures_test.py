@@ -122,8 +122,7 @@ def seconds(value):
 def cells(figure, text=seconds):
     """The columns Library and `holdfast run`."""
     (common,) = {text(figure(client)) for client in libraries().values()}
-    dotnet = text(figure(dotnet_locks()))
-    return [common if dotnet == common else f"{common} (C#: {dotnet})", text(figure(run()))]
+    return [common, text(figure(run()))]
 
 
 def table(heading):
@@ -177,6 +176,13 @@ def test_the_figures_for_kubernetes(manifest, pattern):
     clients = [dataclasses.replace(client, lease=lease) for client in (libraries()["python"], run())]
     figures = [lease, *map(Client.local_outage, clients), *map(Client.redis_outage, clients)]
     assert re.findall(r"\d+ s\b", table("## Special cases")["A Kubernetes sidecar or node agent"][1]) == list(map(seconds, figures))
+
+
+def test_the_figures_for_dotnet() -> None:
+    client = dotnet_locks()
+    figures = [client.ttl, client.freeze(), client.remote_outage()]
+    assert re.findall(r"\d+ s\b", table("## Special cases")["C# with a remote daemon"][1]) == list(map(seconds, figures))
+    assert f"a lock's TTL there is {seconds(client.ttl)}" in PAGE
 
 
 def test_the_help_of_run_and_the_spring_starter_agree():
