@@ -111,7 +111,7 @@ def write_client_packages(build: Build, out: Path) -> None:
                [sbom.requirement("pypi", name, versions.strip()) for name, versions in requirements])
 
     subprocess.check_call(["npm", "ci", "--ignore-scripts", "--no-fund", "--no-audit", "--loglevel=error"], cwd=node)
-    subprocess.check_call(["npm", "pack", "--pack-destination", out, "--loglevel=error"], cwd=node, stdout=subprocess.DEVNULL)
+    subprocess.check_call(["node", node / "pack.mjs"], cwd=out)
     dependencies = json.loads((node / "package.json").read_text()).get("dependencies", {})
     sbom.write(sbom_of(out / f"holdfast-client-{VERSION}.tgz"), subject,
                [sbom.requirement("npm", name, versions) for name, versions in dependencies.items()])

@@ -28,6 +28,7 @@ try {
   run('bash', '-ec', blocks('sh')[0]);
   rmSync(checkout, {recursive: true});
   assert.equal(readFileSync(`${cwd}/node_modules/holdfast-client/LICENSE`, 'utf8'), readFileSync('LICENSE', 'utf8'));
+  assert.equal(readFileSync(`${cwd}/node_modules/holdfast-client/README.md`, 'utf8'), readFileSync('client/node/PACKAGE.md', 'utf8'));
 
   // These never close their client, so they also show that an idle one lets the process exit.
   const [first, ...others] = blocks('js');

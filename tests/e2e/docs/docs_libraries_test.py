@@ -21,3 +21,11 @@ def test_the_sections(page):
 
 def test_the_warning_of_the_max_hold_links_to_its_figure(page):
     assert re.findall(r"A lock is lost after \[[^]]+\]\(([^)]+)\)", page) == ["../../docs/failures.md"]
+
+
+@pytest.mark.parametrize("language", ["dotnet", "node", "python"])
+def test_the_packaged_page_has_a_tested_example_and_no_relative_link(language: str) -> None:
+    packaged, readme = ((ROOT / "client" / language / name).read_text(encoding="utf-8") for name in ("PACKAGE.md", "README.md"))
+    before, example, after = packaged.split("```")
+    assert example in readme.split("```")
+    assert re.findall(r"\]\((?!https://).*?\)", before + after) == []

@@ -109,7 +109,7 @@ def test_a_moved_file_or_folder_is_a_missing_path():
 
 def test_paths_named_in_readmes_exist():
     files = list(source_files())
-    readmes = [file for file in files if file.endswith(("README.md", "CONTRIBUTING.md"))]
+    readmes = [file for file in files if file.endswith(("README.md", "CONTRIBUTING.md", "PACKAGE.md"))]
     assert {"README.md", "CONTRIBUTING.md", "tests/dist/README.md"} <= set(readmes)
     assert {page: missing for page in readmes if (missing := missing_paths(text_of(page), files))} == {}
 
