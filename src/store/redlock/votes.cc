@@ -326,13 +326,13 @@ bool JoinsAMinority(const std::vector<const Granted*>& granted, int64_t token, c
 // simultaneous attempts have only split the vote.
 std::optional<Busy> HeldByOthers(const AcquireOp& op, const std::vector<const Busy*>& busy,
                                  size_t granted, const Votes& votes) {
-  const size_t refuse = votes.servers - votes.quorum() + 1;
+  const size_t needed = std::min(votes.servers - votes.quorum() + 1, busy.size());
   std::map<std::string, size_t> seen;
   Busy merged;
   bool readers = false;
   for (const Busy* one : busy) {
     for (const HolderState& holder : one->holders) {
-      if (++seen[holder.hold_id] != std::min(refuse, busy.size())) continue;
+      if (++seen[holder.hold_id] != needed) continue;
       readers |= ShareToken(holder.mode);
       merged.holders.push_back(holder);
     }
@@ -340,6 +340,16 @@ std::optional<Busy> HeldByOthers(const AcquireOp& op, const std::vector<const Bu
   // Readers exclude another reader only briefly: their token is being agreed on, or a writer waits.
   const bool soon = readers && ShareToken(op.mode) && !op.is<operation::Probe>();
   if ((merged.holders.empty() && seen.size() > 1) || soon) return std::nullopt;
+  // Each server names its own sample of many holders. A shorter list would look complete.
+  const auto is_sample = [](const Busy* one) {
+    return one->holders.size() == limits::kMaxHoldersInAnswer;
+  };
+  if (std::cmp_greater_equal(std::ranges::count_if(busy, is_sample), needed)) {
+    for (const HolderState& holder : (*std::ranges::find_if(busy, is_sample))->holders) {
+      if (seen[holder.hold_id] < needed) merged.holders.push_back(holder);
+    }
+  }
+  merged.holders.resize(std::min(merged.holders.size(), limits::kMaxHoldersInAnswer));
   std::vector<absl::Duration> free_in(granted, absl::ZeroDuration());
   for (const Busy* one : busy) free_in.push_back(one->free_in);
   std::sort(free_in.begin(), free_in.end());

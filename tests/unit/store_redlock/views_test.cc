@@ -3,6 +3,7 @@
 // Watches, listings and reports while a minority of the servers is silent, empty or behind.
 #include <gmock/gmock.h>
 
+#include "src/store/redlock/votes.h"
 #include "tests/unit/store_redlock/rig.h"
 
 namespace holdfast::redlock {
@@ -190,6 +191,23 @@ TEST_F(ViewsTest, AReportSaysForHowLongEndedReadersKeepAHeldKey) {
   Ask<Granted>(Take(Hold("b"), Mode::kShared));
   Ask<Released>(Give(Hold("a")));
   EXPECT_EQ(Ask<KeyReport>(InspectOp{Hold("a").name}).kept_for, absl::Seconds(20));
+}
+
+TEST(RefusalTest, NamesAFullSampleIfTheServersSampleDifferentHolders) {
+  for (const size_t shift : {size_t{3}, limits::kMaxHoldersInAnswer}) {
+    for (const size_t servers : {size_t{3}, size_t{5}}) {
+      Votes votes{.servers = servers};
+      for (size_t server = 0; server < votes.quorum(); ++server) {
+        Busy busy;
+        for (size_t i = 0; i < limits::kMaxHoldersInAnswer; ++i) {
+          busy.holders.emplace_back().hold_id = absl::StrCat("hold-", server * shift + i);
+        }
+        votes.given.push_back({server, busy});
+      }
+      const Result refusal = RefusalOf(AcquireOp(), votes, absl::Milliseconds(1));
+      EXPECT_EQ(std::get<Busy>(refusal).holders.size(), limits::kMaxHoldersInAnswer);
+    }
+  }
 }
 
 }  // namespace
