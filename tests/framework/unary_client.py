@@ -70,10 +70,10 @@ class UnaryClient:
         within = within or (TIMEOUT if length else 5)
         until(lambda: self.inspect(key).queue_length == length, within, f"{length} wait for {key}")
 
-    def is_granted(self, key):
+    def is_granted(self, key, **fields):
         """Whether one attempt gets the key. An error counts as no."""
         try:
-            return self.try_acquire(key).HasField("grant")
+            return self.try_acquire(key, **fields).HasField("grant")
         except Refused:
             return False
 

@@ -15,6 +15,7 @@ from framework.waiting import TIMEOUT, until
 
 LONG = 600
 SHARED = {"mode": "MODE_SHARED"}
+PERMIT = {"mode": "MODE_PERMIT", "limit": 3}
 
 
 @pytest.mark.parametrize("topology", ["standalone", "cluster"])
@@ -36,12 +37,16 @@ def test_only_a_reclaimed_record_lends_its_token(stack, folder, topology):
     (first, _), (_, client) = start(), start()
     until(lambda: len(roster_words()) == 8, TIMEOUT, "two daemons have a seat")
     sidecar, job = start()
-    reader = stack.enter_context(RawSession(first.address, ttl=LONG, lease=LONG)).acquire("{k}read", max_hold=0, **SHARED)
-    shared, mutex = job.acquire("{k}shared", lease=LONG, **SHARED), job.acquire("{k}mutex", lease=LONG)
+    session = stack.enter_context(RawSession(first.address, ttl=LONG, lease=LONG))
+    live = [(session.acquire(key, max_hold=0, **mode), mode) for key, mode in (("{k}read", SHARED), ("{k}permit", PERMIT))]
+    modes = {"shared": SHARED, "mutex": {}, "permit": PERMIT}
+    stale = [(job.acquire("{k}" + name, lease=LONG, **mode), mode) for name, mode in modes.items()]
     node.client.save()
-    for grant in (shared, mutex):
+    # Their daemon misses the release, so it restores them.
+    stale += [(client.acquire("{k}restored-" + name, lease=LONG, **mode), mode) for name, mode in modes.items()]
+    for grant, mode in stale:
         job.release(grant)
-        job.release(last := job.acquire(grant.key))
+        job.release(last := job.acquire(grant.key, **mode))
     sidecar.program.signal(signal.SIGTERM)
     sidecar.program.wait()
     number = int(roster_words()[1])
@@ -50,7 +55,11 @@ def test_only_a_reclaimed_record_lends_its_token(stack, folder, topology):
     node.kill()
     node.start()
     until(lambda: client.is_granted("{k}free"), TIMEOUT, "grants resume")
-    joined = client.acquire("{k}shared", **SHARED).fencing_token
-    assert client.acquire("{k}shared", **SHARED).fencing_token == joined > last.fencing_token
-    assert client.acquire("{k}mutex", owner=mutex.owner).fencing_token > last.fencing_token
-    assert client.acquire("{k}read", **SHARED).fencing_token == reader.token
+    for grant, mode in stale:
+        assert not client.is_granted(grant.key, owner=grant.owner, **mode), grant.key
+        assert client.is_granted(grant.key, **mode) == (mode is PERMIT), grant.key
+        client.release(grant)
+        assert client.acquire(grant.key, owner=grant.owner, **mode).fencing_token > last.fencing_token
+    for held, mode in live:
+        assert client.acquire(held.key, owner=held.owner, **mode).fencing_token == held.token
+    assert client.acquire("{k}read", **SHARED).fencing_token == live[0][0].token

@@ -2,6 +2,7 @@
 -- Acquire, probe, replay and take over. src/base/store_types.h states what each does.
 local grant = require('grant')
 local index = require('index')
+local ledger = require('ledger')
 local locks = require('lock')
 local modes = require('modes')
 local queue = require('queue')
@@ -10,8 +11,8 @@ local replies = require('replies')
 local save = require('save')
 local state = require('state')
 
--- `first` is the daemon whose waiter may join instead.
-local function refuse(call, lock, request, first)
+-- `first` is the daemon whose waiter may join instead. `retry_at` is when the request may succeed beside the holders.
+local function refuse(call, lock, request, first, retry_at)
   -- Another program's lock is polled instead, because that program may count its fields. So is a key without a record.
   if request.queue >= QUEUE_WAIT and request.kind == OP_ACQUIRE and (lock.holds[1] or not (lock.foreign or lock.vanished)) then
     if not lock.waits then queue.mark(lock.key, FIELD_WAITS, '1') end
@@ -23,9 +24,17 @@ local function refuse(call, lock, request, first)
   if lock.changed then save(call, lock) end -- after the marks, because it may let the key expire
   local needs_one = request.mode == MODE_PERMIT and lock.mode == MODE_PERMIT
   local free_at = first and call.now + CLAIM_TIME or needs_one and modes.first_free(call, lock) or locks.ends(lock)
+  if retry_at then free_at = math.min(free_at, retry_at) end
   local holds = lock.unread and index.page(call, lock, MAX_HOLDERS, '') or lock.holds
   return {ANSWER_BUSY, free_at < NEVER and state.left(call, free_at) or -1,
     replies.holders(call, lock, holds, lock.foreign, MAX_HOLDERS), lock.mode, first or lock.reserved or ''}
+end
+
+-- Grants the request under a token that the lock has already.
+local function share_token(call, lock, request, hold)
+  local doubt = not request.vouched and lock.holds[1] and ledger.in_doubt_until(call, lock, request.owner)
+  if doubt then return refuse(call, lock, request, nil, doubt) end
+  return grant.add(call, lock, request, hold)
 end
 
 -- For a request that has room beside the holders.
@@ -38,6 +47,7 @@ local function join(call, lock, request)
     first = queue.starving(call, lock.key)
   end
   if first and first ~= call.daemon then return refuse(call, lock, request, first) end
+  if request.mode ~= MODE_PERMIT then return share_token(call, lock, request) end
   if request.own_limit and request.limit ~= lock.limit then lock.limit, lock.new_limit = request.limit, true end
   return grant.add(call, lock, request)
 end
@@ -70,6 +80,6 @@ return function(call, request)
   local replays = request.kind == OP_REPLAY or request.kind == OP_TAKE_OVER
   if superseded or replays and not hold then return replies.gone(lock, request.owner) end
   local holds_key = hold or lock.fields[request.owner] and locks.count(lock, request.owner) > 0
-  if holds_key then return reenter(call, lock, request, hold) end
+  if holds_key then return reenter(call, lock, request, hold) or share_token(call, lock, request, hold) end
   return take(call, lock, request)
 end

@@ -1,6 +1,5 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- An acquire, probe, replay or takeover by an owner that holds the key. `hold` is its hold in the request's session, or nil.
-local grant = require('grant')
 local locks = require('lock')
 local modes = require('modes')
 local ops = require('ops')
@@ -27,11 +26,11 @@ local function without_count(call, lock, request, hold)
   if locks.count(lock, request.owner) >= MAX_COUNT then return {ANSWER_TOO_MANY_COUNTS} end
 end
 
+-- Returns nil if the request adds a count.
 return function(call, lock, request, hold)
   -- The greater epoch fences out the session's previous daemon.
   if hold and hold.who ~= request.who then hold.who, hold.changed, lock.changed = request.who, true, true end
   local row = without_count(call, lock, request, hold)
-  if not row then return grant.add(call, lock, request, hold) end
-  if lock.changed then save(call, lock) end
+  if row and lock.changed then save(call, lock) end
   return row
 end

@@ -1,7 +1,6 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- What an acquire or a reclaim does to a lock, once it is known to succeed.
 local events = require('events')
-local ledger = require('ledger')
 local locks = require('lock')
 local ops = require('ops')
 local queue = require('queue')
@@ -93,15 +92,11 @@ local function add(call, lock, request, hold)
   end
   local is_new = hold.count == 0
   add_count(call, lock, request, hold)
-  -- The key may have had greater tokens in the lost writes.
-  local is_stale = not first and lock.mode ~= MODE_PERMIT and ledger.is_stale(call, lock.key, lock.holds[1].granted)
-  if is_stale then lock.token, lock.new_token = string.format(INT, next_token(call)), true end
   if is_new and call.audience and not request.silent then
     events.note(call, lock, EVENT_GRANTED, hold, hold.deadline - call.now, first)
   end
   lock.announce = lock.announce or is_new and request.others_wait
   save(call, lock)
-  if is_stale then ledger.confirm(call, lock.key) end
 
   -- A re-entry is not a turn, so it only has to make sure that the release is announced.
   local skips_queue = not is_new and lock.waits and request.queue < QUEUE_DEQUEUE and not request.place
