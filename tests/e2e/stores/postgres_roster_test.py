@@ -115,6 +115,15 @@ def test_a_daemon_that_outwaits_the_keepers_prevents_an_early_end(fleet):
     fleet.assert_pauses()
 
 
+def test_only_a_starting_daemon_waits_for_its_confirmation(fleet):
+    fleet.freeze_and_lag()
+    fleet.primary.sql("ALTER FUNCTION pg_sleep RENAME TO unavailable")
+    register = "CALL holdfast.register(%s, 1, 60000, 0, %s, 0, 0, 0, 0, 0, false, false, NULL, NULL, NULL, NULL, NULL, NULL, NULL)"
+    with pytest.raises(psycopg2.Error, match="pg_sleep"):
+        fleet.primary.sql(register, 8, 0)
+    assert fleet.primary.sql(register, 10, fleet.primary.value("SELECT incarnation FROM holdfast.state"))
+
+
 @pytest.mark.timed
 def test_a_lock_stays_taken_whose_renewal_at_an_unconfirmed_daemon_was_lost(fleet):
     grant = fleet.first.client.acquire("k", lease=5)

@@ -196,7 +196,8 @@ BEGIN
     PERFORM holdfast.notify_watchers(p_daemon, ARRAY[holdfast.grace_name()]);
   END IF;
   IF (roster ->> 'taken')::integer > 0 THEN
-    CALL holdfast.await_daemon_roster(p_daemon, me.joined);
+    -- Once the daemon has served, resumes may be waiting for the connection.
+    CALL holdfast.await_daemon_roster(p_daemon, me.joined, is_older OR p_incarnation = 0);
   END IF;
   incarnation := s.incarnation;
   timeline := here.timeline;

@@ -35,8 +35,8 @@ BEGIN
   ON CONFLICT (name) DO UPDATE SET value = excluded.value;
 END $$;
 
--- Asks the keepers to confirm the join at p_joined, and gives them a moment. An older daemon fails without a confirmation.
-CREATE OR REPLACE PROCEDURE holdfast.await_daemon_roster(p_daemon bigint, p_joined bigint) LANGUAGE plpgsql AS $$
+-- Asks the keepers to confirm the join at p_joined. With p_waits they get a moment, and an older daemon fails without a confirmation.
+CREATE OR REPLACE PROCEDURE holdfast.await_daemon_roster(p_daemon bigint, p_joined bigint, p_waits boolean) LANGUAGE plpgsql AS $$
 DECLARE
   roster jsonb := holdfast.read_daemon_roster(NULL);
 BEGIN
@@ -44,7 +44,7 @@ BEGIN
   COMMIT AND CHAIN;
   SET LOCAL search_path = pg_catalog, pg_temp;
   FOR i IN 1 .. 30 LOOP
-    IF (roster ->> 'live')::integer < 2 OR (roster ->> 'confirmed')::bigint >= p_joined THEN
+    IF NOT p_waits OR (roster ->> 'live')::integer < 2 OR (roster ->> 'confirmed')::bigint >= p_joined THEN
       RETURN;
     END IF;
     PERFORM pg_sleep(0.01);

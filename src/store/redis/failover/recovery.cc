@@ -114,7 +114,9 @@ Recovery::Effects Recovery::OnOpened(Opened opened, BootTime now) {
   duty_.OnEntryWritten(opened.roster, opened.entry.resets, opened.sent, now);
   UpdateEntry(opened.entry, opened.early, opened.sent, now);
   if (!duty_.is_member()) effects_.emplace_back(AwaitRoster{});
-  if (ready_ || lost_data || (!standing_.waits_for_replicas() && duty_.is_member())) {
+  // Once the daemon has served, resumes may be waiting for the connection.
+  const bool awaits_keepers = marker_.empty() && !duty_.is_member();
+  if (ready_ || lost_data || (!standing_.waits_for_replicas() && !awaits_keepers)) {
     BecomeReady(opened, lost_data, now);
   } else {
     // Replicas and keepers usually have the entry in a moment. Waiting avoids reporting a grace
