@@ -78,7 +78,7 @@ docs: build ## regenerate the configuration and CLI references
 	@scripts/generate_reference.py
 
 ##@ Longer tests
-.PHONY: test-production test-hosts test-upgrade test-versions test-sanitizers test-threads test-openapi test-grpc-examples test-console test-monitoring test-kubernetes soak
+.PHONY: test-production test-hosts test-upgrade test-versions check-sanitizers test-sanitizers test-threads test-openapi test-grpc-examples test-console test-monitoring test-kubernetes soak
 
 test-production: ## default timers, distant stores and cut zones, in real minutes; or only CASES="sentinel"
 	@scripts/install-deps build test
@@ -100,6 +100,12 @@ test-versions: ## conformance on newer Redis, Valkey, etcd and PostgreSQL; exclu
 	@scripts/install-deps build test
 	@scripts/build dev holdfastd holdfast holdfast_python_stubs conformance services
 	@$(PYTEST) -v tests/versions
+
+check-sanitizers: ## a daemon's start, load, drain and exit on every store, with AddressSanitizer and UndefinedBehaviorSanitizer
+	@scripts/install-deps build test
+	@scripts/build asan holdfastd holdfast
+	@scripts/build dev holdfast_python_stubs
+	@HOLDFAST_BIN=$$PWD/build-asan/bin $(PYTEST) -q tests/e2e/operations/clean_exit_test.py
 
 test-sanitizers: ## `make test-all` without the libraries, with AddressSanitizer and UndefinedBehaviorSanitizer
 	@scripts/install-deps build test
@@ -217,7 +223,7 @@ test-windows: build ## the Go, Python, Node and C# libraries under Wine, or only
 check-macos: ## compile the C++ library for macOS
 	@tests/platforms/macos
 
-check-build: ## `make run` in a clean Debian 13, with and without root; CASES=tests compiles the tests there
+check-build: ## `make run`, the workflow's release build and the Dockerfile, each in a clean Debian; or only CASES="debian tests"
 	@scripts/check-build $(CASES)
 
 ##@ Release

@@ -44,6 +44,31 @@ jobs:
       # Formatting, warnings and clang-tidy's findings are defined by Debian 12's compilers.
       - run: ${{ matrix.debian == 12 && '.ci/run' || 'make test-all' }}
 
+  sanitizers:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    container:
+      image: debian:12
+      options: --init --cap-add=SYS_PTRACE # for LeakSanitizer
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git make
+      - uses: actions/checkout@v4
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: make check-sanitizers
+
+  image:
+    if: startsWith(github.ref, 'refs/tags/') || github.event_name == 'workflow_dispatch'
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+      - run: docker build --build-arg "HOLDFAST_COMMIT=${GITHUB_SHA::7}" --tag holdfast:dev .
+      - run: docker run --rm holdfast:dev --version
+
   package:
     if: startsWith(github.ref, 'refs/tags/') || github.event_name == 'workflow_dispatch'
     strategy:
