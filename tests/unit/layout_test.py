@@ -114,6 +114,7 @@ EDGES = {
     "holdfast_codec": "holdfast_engine holdfast_proto holdfast_base gRPC::grpc++",
     "holdfast_session": "holdfast_codec holdfast_engine holdfast_proto holdfast_base",
     "holdfast_server": "holdfast_session holdfast_codec holdfast_engine holdfast_store holdfast_store_memory holdfast_store_redis"
+                       " absl::failure_signal_handler absl::stacktrace ${CMAKE_DL_LIBS}"
                        " holdfast_store_redlock holdfast_store_versioned holdfast_store_zookeeper holdfast_store_etcd"
                        " holdfast_store_postgres holdfast_proto holdfast_base gRPC::grpc++"
                        " spdlog::spdlog CLI11::CLI11 yaml-cpp::yaml-cpp nlohmann_json::nlohmann_json"

@@ -45,7 +45,8 @@ local function in_doubt_until(call, lock, owner)
   protected = tonumber(protected) or 0
   if protected <= call.cautious then return nil end
   local seconds, micros = string.match(opening, '^(%d+)%.(%d+)$')
-  local lost_at, is_permit, entry = seconds * 1000 + math.floor(micros / 1000), lock.mode == MODE_PERMIT, LEDGER .. '\31' .. lock.key
+  local lost_at = seconds * 1000 + math.floor(micros / 1000)
+  local is_permit, entry = lock.mode == MODE_PERMIT, LEDGER .. '\31' .. lock.key
   for _, hold in ipairs(lock.holds) do
     if not is_permit or hold.owner == owner then
       local confirmed = redis.call('HGET', call.state_key, is_permit and entry .. '\31' .. hold.id or entry)
