@@ -45,6 +45,18 @@ TEST(RecentChanges, EachLeaseWithoutASessionIsTakenOnceMoreButThoseThatWereRelea
   EXPECT_EQ(taken, (std::vector{BareLease(0).hold_id, BareLease(2).hold_id}));
 }
 
+TEST(RecentChanges, ALeaseThatAFailoverKeptIsRestoredAfterTheNextRestart) {
+  RecentChanges recent;
+  AcquireOp take;
+  take.hold = BareLease(0);
+  Granted granted;
+  granted.lease_remaining = absl::Seconds(30);
+  recent.Note({1, take}, granted, kStart);
+  const BootTime failover = kStart + absl::Seconds(10);
+  EXPECT_TRUE(recent.Take(failover, failover).changes.empty());
+  EXPECT_FALSE(recent.Take(BootTime(), failover).changes.empty());
+}
+
 std::vector<SharedText> UndosIn(const RecentChanges::ToRepeat& repeat) {
   std::vector<SharedText> op_ids;
   for (const RecentChanges::Change& change : repeat.changes) {
