@@ -83,6 +83,9 @@ struct Attempt {
   bool others_wait = false;     // Granted: the release of the new ownership is announced
   bool refuse_reentry = false;  // held by `owner`: ReentryRefused, and nothing changes
   bool silent = false;          // watchers get no event for the grant; a TellOp may follow
+  // The daemon serves a hold of `owner` to a connected client. Without that proof, a store may
+  // refuse to add to a hold that it has restored, because that hold's release may have been lost.
+  bool owner_holds = false;
 };
 
 // Acquires the key, or re-enters it.

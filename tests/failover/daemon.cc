@@ -114,6 +114,11 @@ void Daemon::Acquire() {
                                      first_key + static_cast<int64_t>(world_.Below(6)))};
   if (!in_use.empty() && world_.Chance(50)) op.hold.name = world_.Pick(in_use)->acquire.hold.name;
   op.hold.owner = op.hold.hold_id = op.op_id = id;
+  if (!returning_.empty()) {
+    op.hold.name = returning_.back().name;
+    op.hold.owner = returning_.back().owner;
+    returning_.pop_back();
+  }
   if (!world_.Chance(options_.sessionless_percent)) op.hold.session = id;
   if (op.hold.name.key.view()[0] == 's') {
     op.mode = Mode::kPermit;
@@ -141,6 +146,7 @@ void Daemon::Serve() {
     if (must_reclaim && hold.restored != losses_) {
       AcquireOp reclaim = acquire;
       reclaim.operation = operation::Reclaim{hold.lock->token};
+      reclaim.held_for = now - hold.lock->asked_at;
       Submit(std::move(reclaim));
     } else if (now >= hold.release_at && hold.has_moved) {
       hold.lock->valid_until = now;
@@ -155,7 +161,11 @@ void Daemon::Serve() {
       hold.lock->valid_until = now;
       Submit(ReleaseOp{acquire.hold, ReleaseKind::kOne, id + "r"});
     } else if (must_reclaim || now >= hold.renew_at) {
-      Submit(RenewOp{acquire.hold, acquire.lease, acquire.mode, std::nullopt, hold.note});
+      // As the engine does for a client that has been silent since the loss.
+      const absl::Duration of_grace = lost_at_ + options_.max_lease - now;
+      const bool is_capped = hold.has_moved && of_grace > absl::ZeroDuration();
+      const absl::Duration lease = is_capped ? std::min(acquire.lease, of_grace) : acquire.lease;
+      Submit(RenewOp{acquire.hold, lease, acquire.mode, std::nullopt, hold.note});
     } else {
       continue;
     }
@@ -221,6 +231,8 @@ void Daemon::OnStoreReply(StoreReply reply) {
   if (const auto* release = std::get_if<ReleaseOp>(&request.op)) {
     if (std::holds_alternative<StoreFailure>(reply.result))
       process_.At(now + kTickInterval, [this, again = *release] { Submit(again); });
+    const bool by_client = std::holds_alternative<Released>(reply.result) && !release->timed_out;
+    if (by_client) released_.push_back(release->hold);
     return;
   }
   const auto it = holds_.find(id);
@@ -258,6 +270,7 @@ void Daemon::OnStoreEvent(StoreEvent event) {
   needs_roster_ = event.detail.starts_with("the primary has changed, and") ||
                   event.detail == "this daemon last used another server";
   ++losses_;
+  lost_at_ = now;
   owes_reclaimed_ = true;
   process_.At(now, [this] { Serve(); });
   if (exit_after_loss_.has_value()) {

@@ -68,6 +68,8 @@ class Daemon final : private StoreListener {
   void AbandonLocks();
   // Its sessions resume at `other`. This daemon does not notice, and times them out later.
   void MoveSessionsTo(Daemon& other);
+  // The owners that have released a key here ask `other` for it again.
+  void SendOwnersTo(Daemon& other) { other.returning_ = released_; }
   // Releases its locks, and acquires no more.
   void Drain();
   void Undrain() { draining_ = false; }
@@ -107,12 +109,15 @@ class Daemon final : private StoreListener {
   std::unique_ptr<Store> store_;       // null once it has exited
   std::map<std::string, Hold> holds_;  // by hold id
   std::map<uint64_t, Pending> pending_;
+  std::vector<HoldRef> released_;
+  std::vector<HoldRef> returning_;
   uint64_t last_id_ = 0;
   uint64_t losses_ = 0;
   bool owes_reclaimed_ = false;
   bool needs_roster_ = false;  // to end the last grace period early
   bool draining_ = false;
   BootTime last_served_;
+  BootTime lost_at_;
   BootTime abandoned_until_;
   BootTime grace_until_;
   std::optional<absl::Duration> exit_after_loss_;

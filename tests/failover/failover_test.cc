@@ -64,6 +64,7 @@ class Failover : public ::testing::Test {
 
 TEST_F(Failover, MovingAddress) { Search(Topology::kAddress, 100); }
 TEST_F(Failover, Restarts) { Search(Topology::kAddress, 100, Faults::kRestarts); }
+TEST_F(Failover, LostReleases) { Search(Topology::kAddress, 50, Faults::kLostReleases); }
 TEST_F(Failover, Sentinel) { Search(Topology::kSentinel, 100); }
 TEST_F(Failover, Cluster) { Search(Topology::kCluster, 25); }
 

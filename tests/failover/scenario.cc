@@ -23,7 +23,8 @@ class Scenario {
  public:
   Scenario(World* world, Topology topology, Faults faults)
       : world_(*world),
-        only_restarts_(faults == Faults::kRestarts),
+        only_restarts_(faults != Faults::kAll),
+        loses_releases_(faults == Faults::kLostReleases),
         in_cluster_(topology == Topology::kCluster),
         has_sentinels_(topology == Topology::kSentinel),
         replicas_(topology == Topology::kAddress && world_.Chance(only_restarts_ ? 100 : 10)
@@ -65,6 +66,7 @@ class Scenario {
   void RestartQuickly();
   void RestartWithNewDaemon();
   void RestartAfterExit();
+  void LoseReleases();
   void Flush();
   void Evict();
   void DeleteRegistry();
@@ -88,6 +90,7 @@ class Scenario {
 
   World& world_;
   const bool only_restarts_;
+  const bool loses_releases_;
   const bool in_cluster_;
   const bool has_sentinels_;
   const size_t replicas_;
@@ -126,7 +129,7 @@ void Scenario::Run() {
       Server& primary = servers_.PrimaryOf(shard);
       if (world_.Chance(50)) primary.snapshot = primary.data;
     }
-    InjectFault();
+    loses_releases_ ? LoseReleases() : InjectFault();
     world_.Run(world_.Millis(0, world_.Chance(50) ? 500 : 5000));
   }
   world_.Run(max_lease_);
@@ -414,6 +417,25 @@ void Scenario::RestartAfterExit() {
   daemon.Exit(/*cleanly=*/true);
   world_.Run(world_.Millis(0, 1000));
   RestartQuickly();
+}
+
+// Sessions move, and release their locks at a daemon that then stops. Their first daemon restores
+// those locks.
+void Scenario::LoseReleases() {
+  Daemon& previous = AnyDaemon();
+  StartDaemon();
+  Daemon& added = *daemons_.back();
+  added.Drain();
+  world_.Run(absl::Milliseconds(500));
+  previous.MoveSessionsTo(added);
+  added.Drain();
+  world_.Run(world_.Millis(100, 300));
+  added.Exit(/*cleanly=*/true);
+  world_.Run(world_.Millis(50, 300));
+  RestartQuickly();
+  world_.Run(absl::Seconds(1));
+  added.SendOwnersTo(AnyDaemon());
+  world_.Run(absl::Seconds(2));
 }
 
 void Scenario::Flush() {

@@ -10,7 +10,8 @@
 namespace holdfast::failover {
 
 // kRestarts: a lone server restarts once or twice, so that rosters often decide.
-enum class Faults { kAll, kRestarts };
+// kLostReleases: the same, after releases that no daemon repeats.
+enum class Faults { kAll, kRestarts, kLostReleases };
 
 // The result is world.violation().
 void RunScenario(World& world, Topology topology, Faults faults = Faults::kAll);

@@ -9,12 +9,23 @@
 namespace holdfast::engine {
 namespace {
 
+// A client that has been silent since a data loss may have released the hold at another daemon
+// before it. So the hold must not outlast a full grace period, if a ping is due by then.
+bool AwaitsPing(const Session& session, const Environment& env) {
+  return session.last_ping < env.data_lost_at && session.outlives_stream() &&
+         !session.stationary() && session.terms.ttl() <= env.options.max_lease;
+}
+
 absl::Duration LeaseToRequest(const Hold& hold, const Environment& env) {
-  const bool for_nobody = hold.session->MayHaveMovedUnseen(env);
-  if (!for_nobody && hold.seen_in_generation == env.store_generation) return hold.lease();
   const absl::Duration promised =
       std::clamp(hold.lease_end - env.now, absl::Milliseconds(1), env.options.max_lease);
-  return for_nobody ? promised : std::max(promised, hold.lease());
+  if (hold.session->MayHaveMovedUnseen(env)) return promised;
+  if (AwaitsPing(*hold.session, env)) {
+    const absl::Duration of_grace = env.data_lost_at + env.options.max_lease - env.now;
+    if (of_grace < hold.lease()) return std::max(promised, of_grace);
+  }
+  return hold.seen_in_generation == env.store_generation ? hold.lease()
+                                                         : std::max(promised, hold.lease());
 }
 
 // Whether a request of the owner is pending, which the store may have counted already.
@@ -51,7 +62,8 @@ bool HoldsSinceDataLoss(const Key& key, absl::string_view owner, const Environme
   const HoldList& ours = key.holds;
   return std::any_of(ours.begin(), ours.end(), [&](const Hold* hold) {
     return hold->owner == owner && hold->seen_in_generation == env.store_generation &&
-           !hold->lost && !hold->being_released() && env.now < hold->lease_end;
+           !hold->lost && !hold->being_released() && env.now < hold->lease_end &&
+           hold->session->channel() != 0;
   });
 }
 

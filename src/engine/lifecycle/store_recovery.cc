@@ -32,6 +32,7 @@ void StoreRecovery::OnDataLoss() {
     ctx_.RecordStoreEvent(HistoryEvent::Kind::kStoreDataLoss);
   }
   ++ctx_.store_generation;
+  ctx_.data_lost_at = ctx_.now;
   ++data_losses_;
   reclaim_state_ = ReclaimState::kListing;
   unreclaimed_.clear();

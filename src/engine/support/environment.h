@@ -51,6 +51,7 @@ struct Environment {
   uint64_t store_connection = 1;  // increases at each disconnect, which ends all subscriptions
   // Counts data losses: increases whenever the store may have lost holds.
   uint32_t store_generation = 1;
+  BootTime data_lost_at;    // when it last increased
   size_t store_window = 0;  // how many acquires and releases may be in flight; 0: no limit
   BootTime grace_until;
 

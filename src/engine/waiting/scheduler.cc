@@ -24,8 +24,8 @@ void FillOperation(const AcquireAttempt& attempt, const Environment& env, Acquir
   }
   const Waiter& waiter = NotNull(attempt.waiter);
   const Key& key = *waiter.key;
-  const bool vouched =
-      env.now < env.grace_until && HoldsSinceDataLoss(key, waiter.command.owner, env);
+  const bool owner_holds = HoldsSinceDataLoss(key, waiter.command.owner, env);
+  const bool vouched = owner_holds && env.now < env.grace_until;
   if (vouched || attempt.kind == AttemptKind::kProbe) {
     op.operation.emplace<operation::Probe>().vouched = vouched;
   }
@@ -38,6 +38,7 @@ void FillOperation(const AcquireAttempt& attempt, const Environment& env, Acquir
   fields.others_wait = key.waiters().size() > 1;
   fields.refuse_reentry = waiter.command.reentry == Reentry::kRefuse;
   fields.silent = waiter.of_set;
+  fields.owner_holds = owner_holds;
 }
 
 // How many requests of a key are skipped in a row. The rest wait until other clients have been

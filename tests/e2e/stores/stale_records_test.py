@@ -16,10 +16,11 @@ from framework.waiting import TIMEOUT, until
 LONG = 600
 SHARED = {"mode": "MODE_SHARED"}
 PERMIT = {"mode": "MODE_PERMIT", "limit": 3}
+ONLY_PERMIT = {"mode": "MODE_PERMIT", "limit": 1}
 
 
 @pytest.mark.parametrize("topology", ["standalone", "cluster"])
-def test_only_a_reclaimed_record_lends_its_token(stack, folder, topology):
+def test_nobody_joins_a_hold_that_may_have_been_released(stack, folder, topology):
     if topology == "cluster":
         store = stack.enter_context(closing(RedisCluster(folder, "--cluster-node-timeout", 60_000)))
         node = store.nodes[store.owner_of(store.slot_of("{k}"))]
@@ -31,22 +32,36 @@ def test_only_a_reclaimed_record_lends_its_token(stack, folder, topology):
         return (node.client.hget(states[0], "roster") or b"0 0").split()
 
     def start():
-        daemon = stack.enter_context(Daemon(store.url, "--no-grace", f"--max-lease={LONG}s"))
+        daemon = stack.enter_context(Daemon(store.url, "--no-grace", f"--max-lease={2 * LONG}s"))
         return daemon, stack.enter_context(UnaryClient(daemon.address))
 
-    (first, _), (_, client) = start(), start()
+    (first, at_first), (second, client) = start(), start()
     until(lambda: len(roster_words()) == 8, TIMEOUT, "two daemons have a seat")
     sidecar, job = start()
     session = stack.enter_context(RawSession(first.address, ttl=LONG, lease=LONG))
     live = [(session.acquire(key, max_hold=0, **mode), mode) for key, mode in (("{k}read", SHARED), ("{k}permit", PERMIT))]
     modes = {"shared": SHARED, "mutex": {}, "permit": PERMIT}
     stale = [(job.acquire("{k}" + name, lease=LONG, **mode), mode) for name, mode in modes.items()]
+    crowd = [job.acquire("{k}crowd", lease=LONG, **SHARED) for _ in range(20)]
     node.client.save()
+    for grant in crowd:
+        job.release(grant)
     # Their daemon misses the release, so it restores them.
     stale += [(client.acquire("{k}restored-" + name, lease=LONG, **mode), mode) for name, mode in modes.items()]
     for grant, mode in stale:
         job.release(grant)
         job.release(last := job.acquire(grant.key, **mode))
+    # The first daemon restores both permits, although each has a new holder.
+    left = stack.enter_context(RawSession(first.address, ttl=LONG, lease=LONG, reconnect_grace=LONG // 2))
+    moved = left.acquire("{k}moved", max_hold=0, **ONLY_PERMIT)
+    left.break_off()
+    with RawSession(sidecar.address, resumes=left, ttl=LONG, lease=LONG) as resumed:
+        resumed.release(moved)
+    retry = {"command_id": "the-same-command", "lease": LONG, **ONLY_PERMIT}
+    job.release(at_first.acquire("{k}retried", **retry))
+    rival = stack.enter_context(RawSession(second.address, ttl=LONG, lease=LONG))
+    for key in ("{k}moved", "{k}retried"):
+        rival.acquire(key, max_hold=0, **ONLY_PERMIT)
     sidecar.program.signal(signal.SIGTERM)
     sidecar.program.wait()
     number = int(roster_words()[1])
@@ -55,11 +70,15 @@ def test_only_a_reclaimed_record_lends_its_token(stack, folder, topology):
     node.kill()
     node.start()
     until(lambda: client.is_granted("{k}free"), TIMEOUT, "grants resume")
+    until(lambda: at_first.is_granted("{k}also-free"), TIMEOUT, "at both daemons")
+    for each in (client, at_first):
+        assert not each.is_granted("{k}crowd", **SHARED)
+        assert not each.is_granted("{k}moved", owner=moved.owner, **ONLY_PERMIT)
+        assert not each.is_granted("{k}retried", **retry)
     for grant, mode in stale:
         assert not client.is_granted(grant.key, owner=grant.owner, **mode), grant.key
         assert client.is_granted(grant.key, **mode) == (mode is PERMIT), grant.key
         client.release(grant)
         assert client.acquire(grant.key, owner=grant.owner, **mode).fencing_token > last.fencing_token
     for held, mode in live:
-        assert client.acquire(held.key, owner=held.owner, **mode).fencing_token == held.token
-    assert client.acquire("{k}read", **SHARED).fencing_token == live[0][0].token
+        assert at_first.acquire(held.key, owner=held.owner, **mode).fencing_token == held.token

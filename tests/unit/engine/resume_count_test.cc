@@ -46,6 +46,24 @@ class ResumeCount : public ResumeElsewhere {
   }
 };
 
+TEST_F(ResumeCount, ARestoredHoldOutlastsTheGracePeriodOnlyAfterAPing) {
+  OpenSession open;
+  open.ttl = absl::Seconds(50);
+  open.reconnect_grace = absl::Seconds(5);
+  rig_.OpenAs(1, std::move(open));
+  Acquire acquire = WithId("c1");
+  acquire.lease = absl::Seconds(60);
+  rig_.Take(1, acquire);
+  rig_.Pass(absl::Seconds(1));
+  const BootTime grace_end = rig_.now() + absl::Seconds(60);
+  FailOverTo(std::nullopt);
+  rig_.Pass(absl::Seconds(25));
+  EXPECT_EQ(Snapshot().holds[0].deadline, grace_end);
+  rig_.Tell(1, Ping{});
+  rig_.Pass(absl::Seconds(25));
+  EXPECT_GT(Snapshot().holds[0].deadline, grace_end);
+}
+
 TEST_F(ResumeCount, AReclaimedHoldRecognizesTheRetryOfItsAcquire) {
   Open(1, kEpoch);
   rig_.Take(1, WithId("c1"));

@@ -31,6 +31,7 @@ void AddAttempt(const AcquireOp& op, const operation::Attempt& attempt, Options&
   const auto* const acquire = op.as<operation::Acquire>();
   flag("refuse_reentry", attempt.refuse_reentry);
   flag("silent", attempt.silent);
+  flag("owner_holds", attempt.owner_holds);
   flag("vouched", op.passes_grace());
   flag("will_agree", acquire != nullptr && acquire->will_agree && ShareToken(op.mode));
   if (attempt.place.number > 0) options.emplace_back("place", absl::StrCat(attempt.place.number));

@@ -2,7 +2,6 @@
 -- Acquire, probe, replay and take over. src/base/store_types.h states what each does.
 local grant = require('grant')
 local index = require('index')
-local ledger = require('ledger')
 local locks = require('lock')
 local modes = require('modes')
 local queue = require('queue')
@@ -30,9 +29,35 @@ local function refuse(call, lock, request, first, retry_at)
     replies.holders(call, lock, holds, lock.foreign, MAX_HOLDERS), lock.mode, first or lock.reserved or ''}
 end
 
+-- Only reclaims and a lowered limit overfill a semaphore.
+local function is_overfull(lock) return lock.mode == MODE_PERMIT and not modes.has_room(lock, lock.limit + 1) end
+
+-- A hold that is older than a data loss may have been released, and its key granted again with a greater token. A full grace
+-- period outlasts such a hold, but the roster ends that period early, and extends the hold to about its full end.
+-- Returns until when the request must not rely on the lock's holds, or nil if it may.
+local function in_doubt_until(call, lock, request)
+  if request.owner_holds or request.vouched then return nil end
+  local protected, opening, span = unpack(redis.call('HMGET', call.state_key, STATE_PROTECTED, STATE_OPENING, STATE_MAX_LEASE))
+  local seconds, micros = string.match(opening or '', '^(%d+)%.(%d+)$')
+  if not seconds then return nil end
+  protected, span = tonumber(protected) or 0, tonumber(span) or MAX_LEASE
+  local lost_at = seconds * 1000 + math.floor(micros / 1000)
+  local extended_to = lost_at + span + math.floor(span / 20)
+  local doubts_all = protected > call.cautious or is_overfull(lock)
+  if not doubts_all and (call.now > extended_to or call.now < lost_at + span * 0.9) then return nil end
+  local ends
+  for _, hold in ipairs(not lock.holds[1] and lock.unread and index.page(call, lock, MAX_HOLDERS, '') or lock.holds) do
+    if lock.mode ~= MODE_PERMIT or hold.owner == request.owner then
+      if hold.granted >= lost_at or not doubts_all and hold.deadline > extended_to then return nil end
+      ends = math.max(ends or 0, hold.deadline)
+    end
+  end
+  return ends and protected > call.cautious and math.min(ends, protected) or ends
+end
+
 -- Grants the request under a token that the lock has already.
 local function share_token(call, lock, request, hold)
-  local doubt = not request.vouched and lock.holds[1] and ledger.in_doubt_until(call, lock, request.owner)
+  local doubt = in_doubt_until(call, lock, request)
   if doubt then return refuse(call, lock, request, nil, doubt) end
   return grant.add(call, lock, request, hold)
 end
@@ -80,6 +105,9 @@ return function(call, request)
   local replays = request.kind == OP_REPLAY or request.kind == OP_TAKE_OVER
   if superseded or replays and not hold then return replies.gone(lock, request.owner) end
   local holds_key = hold or lock.fields[request.owner] and locks.count(lock, request.owner) > 0
-  if holds_key then return reenter(call, lock, request, hold) or share_token(call, lock, request, hold) end
-  return take(call, lock, request)
+  if not holds_key then return take(call, lock, request) end
+  -- A retry adds no count, but its permit may have another holder by now. A session's daemon replays only what it serves.
+  local doubt = (not replays or request.who:byte(-1) == 31) and is_overfull(lock) and in_doubt_until(call, lock, request)
+  if doubt then return replays and replies.gone(lock, request.owner) or refuse(call, lock, request, nil, doubt) end
+  return reenter(call, lock, request, hold) or share_token(call, lock, request, hold)
 end

@@ -78,6 +78,6 @@ return function(call, request)
   if not stored then return {ANSWER_NO_LOCK} end
   local row, lock = reclaim(call, stored, request)
   if lock.changed then save(call, lock) end
-  if row[1] == ANSWER_GRANTED and call.grace > call.cautious then ledger.confirm(call, lock.key, request.id, request.who) end
+  if row[1] == ANSWER_GRANTED and call.grace > call.cautious then ledger.restore(call, lock.key) end
   return row
 end

@@ -33,7 +33,7 @@ for i = FIRST_LOCK, #keys do
   at, deadline, size = next_at, its_deadline or deadline, its_size or size
   if record and timely and fast_renew(keys[i], hold_field, record, size, deadline) then
     entries[cells + 1], entries[cells + 2], cells = LEDGER .. keys[i], deadline, cells + 2
-    if in_grace then ledger.confirm(call, keys[i], hold_field:sub(3), record:match(WHO_PATTERN)) end
+    if in_grace then ledger.restore(call, keys[i]) end
   else
     if cells > 0 then redis.call('HSET', keys[STATE], unpack(entries, 1, cells)) end -- one may be of this key
     cells = 0
@@ -41,10 +41,11 @@ for i = FIRST_LOCK, #keys do
     if audience then call.audience = audience end
     local from = (i - FIRST_LOCK) * REST_VALUES
     local owner, lease, who, count, token = unpack(rest, from + 1, from + REST_VALUES)
-    lease, who = lease or deadline - expected_now, who or record:match(WHO_PATTERN)
+    lease = lease or deadline - expected_now
     local code, a, b, granted, bound, fields = renew.run(call, {key = keys[i], owner = owner, id = hold_field:sub(3),
-      who = who, lease = lease, key_bound = timely and lease >= LEAST_KNOWN_LEASE, count = count, token = token})
-    if in_grace and code == ANSWER_RENEWED then ledger.confirm(call, keys[i], hold_field:sub(3), who) end
+      who = who or record:match(WHO_PATTERN), lease = lease, key_bound = timely and lease >= LEAST_KNOWN_LEASE,
+      count = count, token = token})
+    if in_grace and code == ANSWER_RENEWED then ledger.restore(call, keys[i]) end
     local n = #reply
     reply[n + 1], reply[n + 2], reply[n + 3], reply[n + 4] = i - FIRST_LOCK, code, a or 0, b or 0
     reply[n + 5], reply[n + 6], reply[n + 7] = granted or 0, bound or 0, fields or 0

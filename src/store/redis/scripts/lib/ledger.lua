@@ -25,35 +25,11 @@ local function write(call, key, ends)
   return redis.call('HSET', call.state_key, LEDGER .. key, string.format(INT, ends))
 end
 
--- Notes that the tokens of the key and of this hold are in use now, in entries that are reaped like those of expired locks.
--- A sessionless hold proves nothing, because it may have been released through another daemon. The record may have outlived
--- the state, so its own entry is restored too.
-local function confirm(call, key, id, who)
+-- Writes the entry of a record that may have outlived the state.
+local function restore(call, key)
   redis.call('HDEL', call.state_key, '') -- a full server lets a script go on once it has written
-  if who:byte(-1) ~= 31 then
-    local entry, now = LEDGER .. '\31' .. key, string.format(INT, call.now)
-    redis.call('HSET', call.state_key, entry, now, entry .. '\31' .. id, now)
-  end
   local ttl = redis.call('PTTL', key)
   if ttl > 0 then redis.call('HSETNX', call.state_key, LEDGER .. key, string.format(INT, call.now + ttl)) end
-end
-
--- Until when the owner must not get the token that the lock has for it; nil if it may. After the roster has ended a grace
--- period, an unconfirmed hold may be one whose release was lost, along with greater tokens.
-local function in_doubt_until(call, lock, owner)
-  local protected, opening = unpack(redis.call('HMGET', call.state_key, STATE_PROTECTED, STATE_OPENING))
-  protected = tonumber(protected) or 0
-  if protected <= call.cautious then return nil end
-  local seconds, micros = string.match(opening, '^(%d+)%.(%d+)$')
-  local lost_at = seconds * 1000 + math.floor(micros / 1000)
-  local is_permit, entry = lock.mode == MODE_PERMIT, LEDGER .. '\31' .. lock.key
-  for _, hold in ipairs(lock.holds) do
-    if not is_permit or hold.owner == owner then
-      local confirmed = redis.call('HGET', call.state_key, is_permit and entry .. '\31' .. hold.id or entry)
-      if math.max(hold.granted, tonumber(confirmed) or 0) >= lost_at then return nil end
-    end
-  end
-  return protected
 end
 
 -- Looks at the next `count` or so entries, and removes those of expired locks. Grants call it now and then, and so look at more
@@ -78,5 +54,4 @@ local function reap_if_due(cautious, reaped)
   if math.abs(cautious - (reaped_at or 0)) >= (cursor == '0' and 8000 or 100) then reap(cautious, '64') end
 end
 
-return {taken_until = taken_until, write = write, confirm = confirm, in_doubt_until = in_doubt_until, reap = reap,
-  reap_if_due = reap_if_due}
+return {taken_until = taken_until, write = write, restore = restore, reap = reap, reap_if_due = reap_if_due}
