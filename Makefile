@@ -191,6 +191,7 @@ bench: ## the benchmarks
 	@/usr/bin/python3 tests/bench/peers/compare.py
 	@/usr/bin/python3 -B tests/bench/postgres/compare.py
 	@/usr/bin/python3 tests/bench/peers/libraries.py
+	@$(PYTHON) tests/bench/peers/headline.py
 	@$(PYTHON) tests/bench/peers/busy_key.py
 	@$(PYTHON) tests/bench/peers/sidecars.py
 	@$(PYTHON) tests/bench/peers/many_daemons.py
