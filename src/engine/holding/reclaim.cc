@@ -9,18 +9,12 @@
 namespace holdfast::engine {
 namespace {
 
-// A client that has been silent since a data loss may have released the hold at another daemon
-// before it. So the hold must not outlast a full grace period, if a ping is due by then.
-bool AwaitsPing(const Session& session, const Environment& env) {
-  return session.last_ping < env.data_lost_at && session.outlives_stream() &&
-         !session.stationary() && session.terms.ttl() <= env.options.max_lease;
-}
-
 absl::Duration LeaseToRequest(const Hold& hold, const Environment& env) {
   const absl::Duration promised =
       std::clamp(hold.lease_end - env.now, absl::Milliseconds(1), env.options.max_lease);
   if (hold.session->MayHaveMovedUnseen(env)) return promised;
-  if (AwaitsPing(*hold.session, env)) {
+  // A hold that may have been released must not outlast a full grace period.
+  if (hold.session->OwesPingInGrace(env)) {
     const absl::Duration of_grace = env.data_lost_at + env.options.max_lease - env.now;
     if (of_grace < hold.lease()) return std::max(promised, of_grace);
   }
@@ -58,12 +52,14 @@ bool MayLackOps(const Hold& hold, const Environment& env) {
   return hold.reentered && !hold.details->recent_ops.empty() && MayBeForgotten(hold, env);
 }
 
-bool HoldsSinceDataLoss(const Key& key, absl::string_view owner, const Environment& env) {
+bool HoldsSinceDataLoss(const Key& key, absl::string_view owner, LocalId asking,
+                        const Environment& env) {
   const HoldList& ours = key.holds;
   return std::any_of(ours.begin(), ours.end(), [&](const Hold* hold) {
     return hold->owner == owner && hold->seen_in_generation == env.store_generation &&
            !hold->lost && !hold->being_released() && env.now < hold->lease_end &&
-           hold->session->channel() != 0;
+           hold->session->channel() != 0 &&
+           (hold->session->id == asking || !hold->session->MayHaveLeftBeforeDataLoss(env));
   });
 }
 

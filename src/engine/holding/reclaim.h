@@ -22,8 +22,9 @@ bool MayBeForgotten(const Hold& hold, const Environment& env);
 // restore only the count, so a reclaim has to come first.
 bool MayLackOps(const Hold& hold, const Environment& env);
 // Whether the owner has a valid hold of the key that the store has shown since its last data loss.
-// A session without a stream does not count: it may have released the hold at another daemon.
-bool HoldsSinceDataLoss(const Key& key, absl::string_view owner, const Environment& env);
+// Its session must be the `asking` one, or be known not to have moved and released it elsewhere.
+bool HoldsSinceDataLoss(const Key& key, absl::string_view owner, LocalId asking,
+                        const Environment& env);
 
 // The next renewal of a hold. After a data loss it also restores the deadline. It sets the count if
 // the store's may be wrong, as after any re-entry, unless a pending request may change that.

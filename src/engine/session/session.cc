@@ -65,6 +65,14 @@ bool Session::MayHaveMovedUnseen(const Environment& env) const {
   return channel() == 0 && outlives_stream() && (!confirmed() || BrokeBeforeDataLoss(env));
 }
 
+bool Session::MayHaveLeftBeforeDataLoss(const Environment& env) const {
+  return last_ping < env.data_lost_at && outlives_stream() && !stationary();
+}
+
+bool Session::OwesPingInGrace(const Environment& env) const {
+  return MayHaveLeftBeforeDataLoss(env) && terms.ttl() <= env.options.max_lease;
+}
+
 bool Session::CanMove() const {
   if (channel() == 0 || !terms.detachable() || !confirmed()) return outlives_stream();
   return holds.size() <= limits::kMaxHoldsToResume;

@@ -241,6 +241,11 @@ struct Session {
   // The client may have moved on without the store showing it: the stream has broken, and either
   // this daemon's resume was never confirmed or the store has lost data since.
   bool MayHaveMovedUnseen(const Environment& env) const;
+  // It can resume elsewhere, and has not pinged since the last data loss. Its stream may be half
+  // open.
+  bool MayHaveLeftBeforeDataLoss(const Environment& env) const;
+  // The same, and a live client pings before a full grace period ends.
+  bool OwesPingInGrace(const Environment& env) const;
   // Whether Hold::client_count is exact. Before the confirmation, another attempt may have given
   // the client a grant.
   bool KnowsClientCounts() const { return resumed() && confirmed(); }

@@ -24,7 +24,7 @@ void FillOperation(const AcquireAttempt& attempt, const Environment& env, Acquir
   }
   const Waiter& waiter = NotNull(attempt.waiter);
   const Key& key = *waiter.key;
-  const bool owner_holds = HoldsSinceDataLoss(key, waiter.command.owner, env);
+  const bool owner_holds = HoldsSinceDataLoss(key, waiter.command.owner, waiter.session, env);
   const bool vouched = owner_holds && env.now < env.grace_until;
   if (vouched || attempt.kind == AttemptKind::kProbe) {
     op.operation.emplace<operation::Probe>().vouched = vouched;

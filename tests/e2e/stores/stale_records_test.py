@@ -10,6 +10,7 @@ from framework.daemon import Daemon
 from framework.raw_session import RawSession
 from framework.redis_cluster import RedisCluster
 from framework.redis_server import RedisNode
+from framework.relay import Relay
 from framework.unary_client import UnaryClient
 from framework.waiting import TIMEOUT, until
 
@@ -51,9 +52,11 @@ def test_nobody_joins_a_hold_that_may_have_been_released(stack, folder, topology
     for grant, mode in stale:
         job.release(grant)
         job.release(last := job.acquire(grant.key, **mode))
-    # The first daemon restores both permits, although each has a new holder.
-    left = stack.enter_context(RawSession(first.address, ttl=LONG, lease=LONG, reconnect_grace=LONG // 2))
+    # The first daemon sees no stream break. It restores both permits, although each has a new holder.
+    link = stack.enter_context(closing(Relay(("127.0.0.1", 0), ("127.0.0.1", int(first.address.split(":")[1])))))
+    left = stack.enter_context(RawSession(f"127.0.0.1:{link.port}", ttl=LONG, lease=LONG, reconnect_grace=LONG // 2))
     moved = left.acquire("{k}moved", max_hold=0, **ONLY_PERMIT)
+    link.drop()
     left.break_off()
     with RawSession(sidecar.address, resumes=left, ttl=LONG, lease=LONG) as resumed:
         resumed.release(moved)

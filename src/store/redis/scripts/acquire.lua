@@ -34,7 +34,7 @@ local function is_overfull(lock) return lock.mode == MODE_PERMIT and not modes.h
 
 -- A hold that is older than a data loss may have been released, and its key granted again with a greater token. A full grace
 -- period outlasts such a hold, but the roster ends that period early, and extends the hold to about its full end.
--- Returns until when the request must not rely on the lock's holds, or nil if it may.
+-- Returns nil if the request may rely on the lock's holds, and otherwise when to ask again.
 local function in_doubt_until(call, lock, request)
   if request.owner_holds or request.vouched then return nil end
   local protected, opening, span = unpack(redis.call('HMGET', call.state_key, STATE_PROTECTED, STATE_OPENING, STATE_MAX_LEASE))
@@ -44,7 +44,8 @@ local function in_doubt_until(call, lock, request)
   local lost_at = seconds * 1000 + math.floor(micros / 1000)
   local extended_to = lost_at + span + math.floor(span / 20)
   local doubts_all = protected > call.cautious or is_overfull(lock)
-  if not doubts_all and (call.now > extended_to or call.now < lost_at + span * 0.9) then return nil end
+  local was_full = call.grace > lost_at + span / 2
+  if not doubts_all and not (was_full and call.now <= extended_to) then return nil end
   local ends
   for _, hold in ipairs(not lock.holds[1] and lock.unread and index.page(call, lock, MAX_HOLDERS, '') or lock.holds) do
     if lock.mode ~= MODE_PERMIT or hold.owner == request.owner then
@@ -52,7 +53,7 @@ local function in_doubt_until(call, lock, request)
       ends = math.max(ends or 0, hold.deadline)
     end
   end
-  return ends and protected > call.cautious and math.min(ends, protected) or ends
+  return ends and math.min(ends, call.now + 1000) -- the holder's next ping may settle it
 end
 
 -- Grants the request under a token that the lock has already.

@@ -92,7 +92,9 @@ local function close(call, reply, expected)
     local calm = (CLUSTER or call.grace > call.cautious) and ''
       or call.audience and expected .. '@' .. call.audience.ends or expected
     redis.call('HSET', KEYS[STATE], STATE_TOKEN, string.format(INT, call.token), STATE_CALM, calm)
-    if CLUSTER and call.grace > 0 and call.grace <= call.cautious then redis.call('HSET', KEYS[STATE], STATE_GRACE, '0') end
+    if CLUSTER and call.grace > 0 and call.grace + MAX_LEASE / 10 <= call.cautious then -- until then acquire.lua needs it
+      redis.call('HSET', KEYS[STATE], STATE_GRACE, '0')
+    end
     if call.reaps then ledger.reap(call.cautious, ENTRIES_PER_REAP) end
   end
   if call.audience then reply[1] = call.audience.concerned and ANSWER_DONE_AND_WATCHED or ANSWER_DONE_BESIDE_WATCHERS end
