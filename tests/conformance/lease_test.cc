@@ -72,7 +72,7 @@ TEST_P(LeaseTest, ManyRenewalsAreAnsweredEach) {
     ids.push_back(client_->Submit(renewals.back()));
   }
   for (size_t i = 0; i < ids.size(); ++i) {
-    const Result result = Decision(renewals[i], client_->Wait(ids[i]));
+    const Result result = Decision(*client_, renewals[i], client_->Wait(ids[i]));
     if (i % 3 == 0) {
       As<HoldGone>(result);
     } else {
@@ -154,7 +154,7 @@ TEST_P(LeaseTest, MaxHoldEndsARenewedHold) {
   const BootTime end = loop_.clock().Now() + absl::Seconds(5);
   while (loop_.clock().Now() < end) {
     const RenewOp renewal{op.hold, absl::Seconds(20)};
-    const Result result = Decision(renewal, client_->Ask(renewal));
+    const Result result = Decision(*client_, renewal, client_->Ask(renewal));
     if (std::holds_alternative<HoldGone>(result)) break;
     EXPECT_LE(As<Renewed>(result).lease_remaining, kShort);
   }

@@ -24,6 +24,7 @@ class LineTest : public StoreTest {
     if (client == nullptr) {
       client = std::make_unique<StoreClient>(&loop_, environment_->MakeStore(&loop_));
       EXPECT_TRUE(client->StartAndWait());
+      WaitUntilAdmitted(*client);
       client->Ask(SubscribeOp{{"default", "k"}});
     }
     return *client;
@@ -63,7 +64,7 @@ class LineTest : public StoreTest {
   }
   template <typename T>
   T Do(const std::string& daemon, decltype(StoreRequest::op) op) {
-    return As<T>(Daemon(daemon).Ask(std::move(op)));
+    return As<T>(Decision(Daemon(daemon), op, Daemon(daemon).Ask(op)));
   }
   void Wait(const std::string& daemon, uint64_t number = 0) {
     Do<Busy>(daemon, Waiter(daemon, number));

@@ -11,6 +11,14 @@ void StoreTest::SetUp() {
   client_ = std::make_unique<StoreClient>(&loop_, environment_->MakeStore(&loop_));
   ASSERT_TRUE(client_->StartAndWait())
       << (client_->events().empty() ? "no event" : client_->events().back().detail);
+  WaitUntilAdmitted(*client_);
+}
+
+void StoreTest::WaitUntilAdmitted(StoreClient& daemon) {
+  if (!environment_->has_replicas()) return;
+  AcquireOp probe = Acquire(Hold("k", "nobody"));
+  probe.operation = operation::Probe{};
+  As<Busy>(Decision(daemon, probe, daemon.Ask(probe)));
 }
 
 void StoreTest::TearDown() {
@@ -43,13 +51,19 @@ ReleaseOp StoreTest::Release(const HoldRef& hold, ReleaseKind kind, const std::s
   return op;
 }
 
-Result StoreTest::Decision(const decltype(StoreRequest::op)& op, Result result) {
-  if (!std::holds_alternative<RenewOp>(op)) return result;
-  const BootTime end = loop_.clock().Now() + kTestTimeout;
-  while (environment_->moves_keys() && loop_.clock().Now() < end) {
+Result StoreTest::Decision(StoreClient& daemon, const decltype(StoreRequest::op)& op,
+                           Result result) {
+  const auto is_postponed = [&] {
+    if (std::holds_alternative<InGrace>(result)) return environment_->has_replicas();
     const auto* failure = std::get_if<StoreFailure>(&result);
-    if (failure == nullptr || !absl::StrContains(failure->message, "is being moved")) break;
-    result = client_->Ask(op);
+    return failure != nullptr && environment_->moves_keys() &&
+           std::holds_alternative<RenewOp>(op) &&
+           absl::StrContains(failure->message, "is being moved");
+  };
+  const BootTime end = loop_.clock().Now() + kTestTimeout;
+  while (is_postponed() && loop_.clock().Now() < end) {
+    loop_.RunFor(absl::Milliseconds(1));
+    result = daemon.Ask(op);
   }
   return result;
 }

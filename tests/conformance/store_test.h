@@ -27,6 +27,7 @@ class StoreEnvironment {
   virtual bool moves_keys() const { return false; }
   // Whether several stores that it makes are daemons on the same data.
   virtual bool shared() const { return true; }
+  virtual bool has_replicas() const { return false; }
   // What a store may refuse or leave out; docs/stores/ says so of each that does.
   virtual bool has_permits() const { return true; }
   virtual bool has_lines() const { return true; }
@@ -74,11 +75,13 @@ class StoreTest : public ::testing::TestWithParam<StoreKind> {
   // Asks, and fails the test where the answer is of another kind.
   template <typename T>
   T Expect(decltype(StoreRequest::op) op) {
-    return As<T>(Decision(op, client_->Ask(op)));
+    return As<T>(Decision(*client_, op, client_->Ask(op)));
   }
-  // Returns `result`, unless `op` is a renewal that was refused because its slot is moving. It is
-  // then repeated, as the engine does. Other requests wait for their slot.
-  Result Decision(const decltype(StoreRequest::op)& op, Result result);
+  // Returns `result`, unless `op` is a renewal whose slot is moving, or an acquire whose replicas
+  // do not know the daemon yet. It is then repeated, as the engine does.
+  Result Decision(StoreClient& daemon, const decltype(StoreRequest::op)& op, Result result);
+  // A store reports kUp before a slow replica knows the daemon, and grants only afterwards.
+  void WaitUntilAdmitted(StoreClient& daemon);
   template <typename T>
   T As(const Result& result) {
     EXPECT_TRUE(std::holds_alternative<T>(result)) << "the answer is of kind " << result.index();

@@ -65,6 +65,7 @@ class RedisEnvironment : public StoreEnvironment {
   }
 
   std::unique_ptr<Store> MakeStore(TestLoop* loop) override { return StoreAt(url_, prefix_, loop); }
+  bool has_replicas() const override { return !url_.starts_with("redis+unix:"); }
 
  private:
   const std::string url_;
