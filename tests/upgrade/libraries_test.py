@@ -54,14 +54,14 @@ def released_tree(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def upgraded_tree(tmp_path_factory):
-    """Today's libraries and their build tasks, under the released suite, its support modules and the released READMEs."""
+    """Today's libraries and their build tasks, under the released suite, its support modules and the released pages."""
     tree = tmp_path_factory.mktemp("upgraded")
     for path in git("ls-files", "--cached", "--others", "--exclude-standard").decode().splitlines():
         if (ROOT / path).is_file() and not any(map(pathlib.PurePath(path).match, TODAYS_TESTS)):
             (tree / path).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(ROOT / path, tree / path)
     suite = [path for path in RELEASED_FILES if path.startswith(("tests/clients/", "tests/e2e/support/", "tests/framework/")) and not path.endswith(KEPT)]
-    extract_release(tree, "README.md", "client/java/README.md", "client/dotnet/README.md", *suite)
+    extract_release(tree, "README.md", "docs", "client/java/README.md", "client/dotnet/README.md", *suite)
     # An application that upgrades changes the version in its pom.xml or project file. Otherwise it would find the old packages, or none.
     subprocess.run([tree / "scripts/set-version"], check=True)
     # The other examples must work unchanged, including the version that CMake asks for.
