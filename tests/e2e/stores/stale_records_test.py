@@ -2,6 +2,7 @@
 """Redis restarts from a snapshot with holds that have been released since, and the roster ends the grace period."""
 
 import signal
+import uuid
 from contextlib import closing
 
 import pytest
@@ -60,8 +61,11 @@ def test_nobody_joins_a_hold_that_may_have_been_released(stack, folder, topology
     left.break_off()
     with RawSession(sidecar.address, resumes=left, ttl=LONG, lease=LONG) as resumed:
         resumed.release(moved)
-    retry = {"command_id": "the-same-command", "lease": LONG, **ONLY_PERMIT}
+    retry = {"command_id": str(uuid.uuid4()), "lease": LONG, **ONLY_PERMIT}
     job.release(at_first.acquire("{k}retried", **retry))
+    retries = {"{k}retried-" + name: {"command_id": str(uuid.uuid4()), "lease": LONG, **mode} for name, mode in modes.items()}
+    for key, terms in retries.items():
+        job.release(at_first.acquire(key, **terms))
     rival = stack.enter_context(RawSession(second.address, ttl=LONG, lease=LONG))
     for key in ("{k}moved", "{k}retried"):
         rival.acquire(key, max_hold=0, **ONLY_PERMIT)
@@ -78,6 +82,7 @@ def test_nobody_joins_a_hold_that_may_have_been_released(stack, folder, topology
         assert not each.is_granted("{k}crowd", **SHARED)
         assert not each.is_granted("{k}moved", owner=moved.owner, **ONLY_PERMIT)
         assert not each.is_granted("{k}retried", **retry)
+        assert [key for key, terms in retries.items() if each.is_granted(key, **terms)] == []
     for grant, mode in stale:
         assert not client.is_granted(grant.key, owner=grant.owner, **mode), grant.key
         assert client.is_granted(grant.key, **mode) == (mode is PERMIT), grant.key
@@ -85,3 +90,22 @@ def test_nobody_joins_a_hold_that_may_have_been_released(stack, folder, topology
         assert client.acquire(grant.key, owner=grant.owner, **mode).fencing_token > last.fencing_token
     for held, mode in live:
         assert at_first.acquire(held.key, owner=held.owner, **mode).fencing_token == held.token
+
+
+def test_a_slot_that_moves_after_a_full_grace_period_keeps_its_doubt(stack, folder):
+    cluster = stack.enter_context(closing(RedisCluster(folder, "--cluster-node-timeout", 60_000)))
+    slot = cluster.slot_of("{k}")
+    node = cluster.nodes[cluster.owner_of(slot)]
+    daemon = stack.enter_context(Daemon(cluster.url, "--no-grace", f"--max-lease={2 * LONG}s"))
+    client = stack.enter_context(UnaryClient(daemon.address))
+    old = client.acquire("{k}read", lease=LONG, wait=TIMEOUT, **SHARED)
+    [state] = node.client.keys("holdfast:#state*")
+    node.client.delete(state)
+    assert not client.is_granted("{k}free")
+    node.client.hset(state, "grace", node.client.time()[0] * 1000 - 1000)  # as if it had just run out
+
+    cluster.move(slot, next(port for port in cluster.primaries() if port != node.port))
+    until(lambda: client.is_granted("{k}free"), TIMEOUT, "grants resume")
+    assert not client.is_granted(old.key, **SHARED)
+    client.release(old)
+    assert client.acquire(old.key, **SHARED).fencing_token > old.fencing_token

@@ -205,6 +205,8 @@ inline constexpr absl::string_view kRoster = "roster";
 inline constexpr absl::string_view kKept = "kept";
 // When the last grace period that a roster has ended would have ended without it.
 inline constexpr absl::string_view kProtected = "protected";
+// Of a slot: how far daemons may have extended its holds in the last full grace period.
+inline constexpr absl::string_view kExtended = "extended";
 // A daemon that the grace period waits for.
 inline constexpr absl::string_view kAwaited = "awaited";
 }  // namespace state_field

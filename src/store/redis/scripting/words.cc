@@ -214,6 +214,7 @@ absl::Span<const Word> SharedWords() {
       {"STATE_ROSTER", LuaString(state_field::kRoster), Side::kScripts},
       {"STATE_KEPT", LuaString(state_field::kKept), Side::kScripts},
       {"STATE_PROTECTED", LuaString(state_field::kProtected), Side::kScripts},
+      {"STATE_EXTENDED", LuaString(state_field::kExtended), Side::kScripts},
       {"STATE_AWAITED", LuaString(state_field::kAwaited), Side::kScripts},
       {"STATE_ADDRESS", LuaString(state_field::kAddress), Side::kScripts},
       {"STATE_MIXED_UNTIL", LuaString(state_field::kMixedUntil), Side::kBoth},

@@ -4,6 +4,7 @@ local grant = require('grant')
 local index = require('index')
 local locks = require('lock')
 local modes = require('modes')
+local ops = require('ops')
 local queue = require('queue')
 local reenter = require('reenter')
 local replies = require('replies')
@@ -37,15 +38,16 @@ local function is_overfull(lock) return lock.mode == MODE_PERMIT and not modes.h
 -- Returns nil if the request may rely on the lock's holds, and otherwise when to ask again.
 local function in_doubt_until(call, lock, request)
   if request.owner_holds or request.vouched then return nil end
-  local protected, opening, span = unpack(redis.call('HMGET', call.state_key, STATE_PROTECTED, STATE_OPENING, STATE_MAX_LEASE))
+  local protected, opening, span, extended = unpack(
+    redis.call('HMGET', call.state_key, STATE_PROTECTED, STATE_OPENING, STATE_MAX_LEASE, STATE_EXTENDED))
   local seconds, micros = string.match(opening or '', '^(%d+)%.(%d+)$')
   if not seconds then return nil end
   protected, span = tonumber(protected) or 0, tonumber(span) or MAX_LEASE
   local lost_at = seconds * 1000 + math.floor(micros / 1000)
-  local extended_to = lost_at + span + math.floor(span / 20)
-  local doubts_all = protected > call.cautious or is_overfull(lock)
   local was_full = call.grace > lost_at + span / 2
-  if not doubts_all and not (was_full and call.now <= extended_to) then return nil end
+  local extended_to = was_full and lost_at + span + math.floor(span / 20) or tonumber(extended) or 0
+  local doubts_all = protected > call.cautious or is_overfull(lock)
+  if not doubts_all and call.now > extended_to then return nil end
   local ends
   for _, hold in ipairs(not lock.holds[1] and lock.unread and index.page(call, lock, MAX_HOLDERS, '') or lock.holds) do
     if lock.mode ~= MODE_PERMIT or hold.owner == request.owner then
@@ -54,6 +56,13 @@ local function in_doubt_until(call, lock, request)
     end
   end
   return ends and math.min(ends, call.now + 1000) -- the holder's next ping may settle it
+end
+
+-- Whether a request that adds no count could still revive a released hold. A session's daemon replays only what it serves,
+-- but any daemon accepts a sessionless retry. The hold's own id marks a daemon that is still in its first attempt.
+local function may_revive(lock, request, hold, replays)
+  if request.who:byte(-1) ~= 31 then return not replays and is_overfull(lock) end
+  return is_overfull(lock) or hold and ops.contains(hold, request.op) and (replays or hold.id ~= request.id)
 end
 
 -- Grants the request under a token that the lock has already.
@@ -107,8 +116,7 @@ return function(call, request)
   if superseded or replays and not hold then return replies.gone(lock, request.owner) end
   local holds_key = hold or lock.fields[request.owner] and locks.count(lock, request.owner) > 0
   if not holds_key then return take(call, lock, request) end
-  -- A retry adds no count, but its permit may have another holder by now. A session's daemon replays only what it serves.
-  local doubt = (not replays or request.who:byte(-1) == 31) and is_overfull(lock) and in_doubt_until(call, lock, request)
+  local doubt = may_revive(lock, request, hold, replays) and in_doubt_until(call, lock, request)
   if doubt then return replays and replies.gone(lock, request.owner) or refuse(call, lock, request, nil, doubt) end
   return reenter(call, lock, request, hold) or share_token(call, lock, request, hold)
 end

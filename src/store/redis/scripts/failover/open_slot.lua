@@ -46,6 +46,12 @@ local runs = grace > now or grace > 0 and grace_before > tonumber(ARGV[SLOT_CAUT
 redis.call('HSET', state, STATE_FORMAT, FORMAT, STATE_INCARNATION, inc,
   STATE_GRACE, string.format(INT, runs and grace or 0),
   STATE_MAX_LEASE, string.format(INT, span), STATE_OPENING, opening)
+-- For acquire.lua, because a later call may replace the opening and the grace period before the extended holds have ended.
+if begins and grace > now + span / 2 then
+  redis.call('HSET', state, STATE_EXTENDED, string.format(INT, now + span + math.floor(span / 20)))
+elseif grace == 0 and grace_before > now + CLOCK_SKEW then
+  redis.call('HDEL', state, STATE_EXTENDED)
+end
 if ARGV[SLOT_PROTECTED_FOR] ~= '' then
   redis.call('HSET', state, STATE_PROTECTED, string.format(INT, now + ARGV[SLOT_PROTECTED_FOR]))
 end
