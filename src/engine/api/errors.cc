@@ -74,6 +74,13 @@ absl::Status StatusOf(const StoreFailure& failure, absl::string_view outcome) {
               absl::StrCat("the store returned an error: ", failure.message));
 }
 
+absl::Status HoldInDoubt() {
+  return FailRetryable(Reason::kGracePeriod,
+                       "the store has restarted or lost data, and cannot confirm yet that this "
+                       "owner still holds the key; retry",
+                       absl::Seconds(1));
+}
+
 absl::Status Cancelled() {
   return Fail(Reason::kCancelled, "", "the caller cancelled the command");
 }

@@ -13,6 +13,8 @@ namespace holdfast::engine {
 
 // CANCELLED: the caller has cancelled the command.
 absl::Status Cancelled();
+// For a retry or a reentry whose hold may have been released before a data loss.
+absl::Status HoldInDoubt();
 // NOT_OWNER: the key is held by another owner, or under another hold id.
 absl::Status NotOwner();
 // LEASE_EXPIRED: the hold was released, was lost or has expired.

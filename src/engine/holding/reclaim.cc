@@ -56,6 +56,8 @@ bool HoldsSinceDataLoss(const Key& key, absl::string_view owner, LocalId asking,
                         const Environment& env) {
   const HoldList& ours = key.holds;
   return std::any_of(ours.begin(), ours.end(), [&](const Hold* hold) {
+    // The server pings for a stationary session, so it can miss a release at another daemon.
+    if (hold->session->stationary() && hold->granted < env.data_lost_at) return false;
     return hold->owner == owner && hold->seen_in_generation == env.store_generation &&
            !hold->lost && !hold->being_released() && env.now < hold->lease_end &&
            hold->session->channel() != 0 &&

@@ -299,6 +299,14 @@ void Grants::OnBusy(Key& key, const KeyRequest& request, Busy busy) {
   // The first waiter may have a smaller limit, so it must not be passed over for leaving a permit.
   const bool keeps_order = ctx_.options.per_request_limits && !busy.holders.empty() &&
                            RulesOf(busy.holders.front().mode).limited;
+  // The store refuses an owner's own hold only if that may have been released before a data loss.
+  const bool in_doubt = std::ranges::any_of(busy.holders, [&](const HolderState& holder) {
+    return holder.owner == request.ref.owner && !holder.foreign;
+  });
+  if (attempt.waiter != nullptr &&
+      (attempt.kind == AttemptKind::kReplay || (in_doubt && !attempt.waiter->waits()))) {
+    return queue_.Respond(*attempt.waiter, HoldInDoubt());
+  }
   CheckDisplaced(key, busy);
   Scheduler::NoteRefused(key, request, /*is_busy=*/true);
   if (by_try || !busy.holders.empty()) {

@@ -84,6 +84,9 @@ void Renewals::OnReply(ForClientRenewal renewal, BootTime sent, const StoreReply
     return OnRenewed(std::move(renewal), sent, {left->lease_remaining, left->max_hold_remaining});
   }
   if (!renewal.log_key.empty()) ctx_.command_log.Abandon(renewal.log_key);
+  if (std::holds_alternative<Busy>(reply.result)) {
+    return ctx_.outbox.ReplyAll(renewal.callers, HoldInDoubt());
+  }
   if (const auto* grace = std::get_if<InGrace>(&reply.result)) {
     return ctx_.outbox.ReplyAll(
         renewal.callers,

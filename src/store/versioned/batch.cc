@@ -6,6 +6,7 @@
 #include <utility>
 #include <variant>
 
+#include "absl/container/flat_hash_set.h"
 #include "src/base/limits.h"
 #include "src/store/table/record_rules.h"
 #include "src/store/versioned/batch_tokens.h"
@@ -92,6 +93,22 @@ bool MayReviveStaleHold(const table::LockTable& table, const StoreRequest& reque
          table::CountOf(table.Find(acquire->hold.name), acquire->hold.owner) > 0;
 }
 
+// Reclaims can overfill a semaphore with a permit that was released at another daemon, and a silent
+// session keeps it beyond the grace period. So only a permit's own session may then reenter it.
+bool MayReenterSurplusPermit(const table::KeyRecord* record, const AcquireOp& op, BootTime now) {
+  if (op.attempt() == nullptr || op.own_limit || table::CountOf(record, op.hold.owner) == 0 ||
+      !RulesOf(record->mode).limited || !table::CanReenterAs(*record, op)) {
+    return false;
+  }
+  absl::flat_hash_set<absl::string_view> owners;
+  for (const table::HoldRecord& hold : record->holds) {
+    const bool is_own = hold.owner == op.hold.owner && hold.session == op.hold.session;
+    if (is_own && !hold.session.empty()) return false;
+    if (hold.deadline > now) owners.insert(hold.owner);
+  }
+  return owners.size() > record->limit;
+}
+
 // A distant waiter gets a permit only if it stays free for a round trip, so try-acquires must leave
 // it too. They pass over no daemon, so they yield only to one that is known to be alive.
 bool MustLeavePermit(table::LockTable& table, const StoreRequest& request,
@@ -116,6 +133,11 @@ StoreReply ApplyOne(table::LockTable& table, const QueuedRequest& queued,
   if (context.roster.unconfirmed_until != BootTime() && acquire != nullptr &&
       !acquire->is<operation::TakeOver>() && !acquire->is<operation::Reclaim>()) {
     return {queued.request.id, InGrace{context.roster.UnconfirmedFor(context.now)}};
+  }
+  if (acquire != nullptr && acquire->mode == Mode::kPermit) {
+    const table::KeyRecord* const record = table.Find(acquire->hold.name);
+    if (MayReenterSurplusPermit(record, *acquire, context.now))
+      return {queued.request.id, table::BusyOf(*record, acquire->mode, context.now)};
   }
   if (!MustLeavePermit(table, queued.request, context)) {
     return table.Apply(queued.request, context.now, queued.followed);

@@ -5,13 +5,15 @@ import os
 import shutil
 import signal
 import subprocess
+import uuid
 from contextlib import closing, suppress
 
 import psycopg2
 import pytest
 
-from framework.daemon import Daemon
+from framework.daemon import BIN, Daemon
 from framework.doctor import Report, assert_names
+from framework.http_api import Api
 from framework.postgres_backup import BACKUPS
 from framework.postgres_server import PgBouncer, PostgresServer, url_of
 from framework.preload import preload
@@ -108,6 +110,29 @@ def test_a_lagging_standby_grants_nothing_and_gets_its_locks_back(stack, primary
     node.program.go_on()
     until(lambda: idle.verdict("k") == "BUSY", 60, "the lock is reclaimed")
     assert hold.is_valid() and idle.pauses()
+
+
+def test_only_its_session_reenters_a_permit_beyond_the_limit(stack, primary, standby):
+    first, second = (Node(stack, url_of(primary, standby), "--http=127.0.0.1:0") for _ in range(2))
+    standby.catch_up(primary)
+    standby.follow(None)
+    permit = {"mode": "MODE_PERMIT", "limit": 1}
+    # Its response stays open, so the first daemon restores it.
+    hold = {"headers": {"Idempotency-Key": str(uuid.uuid4())}, "key": "k", "lease": f"{LEASE}s", "mode": "permit", "limit": 1}
+    released = Api(stack, first).post("hold", **hold)
+    assert Api(stack, second).release(released)[0] == 200
+    session = stack.enter_context(RawSession(second.address, lease=LEASE, ttl=120))
+    held = session.acquire("k", max_hold=0, **permit)
+    primary.crash()
+    standby.promote()
+    assert first.pauses() and second.pauses()
+    until(lambda: len(second.client.inspect("k").holders) == 2, 60, "both are restored")
+
+    for node in (first, second):
+        subprocess.run([f"{BIN}/holdfast", f"--address={node.address}", "end-grace"], check=True, timeout=60)
+        until(lambda node=node: not node.pauses(), 60, "grants resume")
+        assert Api(stack, node).post("hold", **hold).outcome == (503, "GRACE_PERIOD")
+    assert session.acquire("k", owner=held.owner, max_hold=0, **permit).token == held.token
 
 
 @pytest.mark.parametrize("mode", [{}, {"mode": "MODE_PERMIT", "limit": 1}], ids=["mutex", "semaphore"])

@@ -8,10 +8,12 @@ from contextlib import closing
 import pytest
 
 from framework.daemon import Daemon
+from framework.http_api import Api
 from framework.raw_session import RawSession
 from framework.redis_cluster import RedisCluster
 from framework.redis_server import RedisNode
 from framework.relay import Relay
+from framework.requests import Refused
 from framework.unary_client import UnaryClient
 from framework.waiting import TIMEOUT, until
 
@@ -34,7 +36,7 @@ def test_nobody_joins_a_hold_that_may_have_been_released(stack, folder, topology
         return (node.client.hget(states[0], "roster") or b"0 0").split()
 
     def start():
-        daemon = stack.enter_context(Daemon(store.url, "--no-grace", f"--max-lease={2 * LONG}s"))
+        daemon = stack.enter_context(Daemon(store.url, "--no-grace", "--http=127.0.0.1:0", f"--max-lease={2 * LONG}s"))
         return daemon, stack.enter_context(UnaryClient(daemon.address))
 
     (first, at_first), (second, client) = start(), start()
@@ -67,8 +69,10 @@ def test_nobody_joins_a_hold_that_may_have_been_released(stack, folder, topology
     for key, terms in retries.items():
         job.release(at_first.acquire(key, **terms))
     rival = stack.enter_context(RawSession(second.address, ttl=LONG, lease=LONG))
-    for key in ("{k}moved", "{k}retried"):
-        rival.acquire(key, max_hold=0, **ONLY_PERMIT)
+    rivals = [rival.acquire(key, max_hold=0, **ONLY_PERMIT) for key in ("{k}moved", "{k}retried")]
+    # Its response stays open.
+    hold = {"headers": {"Idempotency-Key": str(uuid.uuid4())}, "key": "{k}http", "lease": f"{LONG}s"}
+    assert Api(stack, sidecar).release(Api(stack, first).post("hold", **hold))[0] == 200
     sidecar.program.signal(signal.SIGTERM)
     sidecar.program.wait()
     number = int(roster_words()[1])
@@ -82,7 +86,15 @@ def test_nobody_joins_a_hold_that_may_have_been_released(stack, folder, topology
         assert not each.is_granted("{k}crowd", **SHARED)
         assert not each.is_granted("{k}moved", owner=moved.owner, **ONLY_PERMIT)
         assert not each.is_granted("{k}retried", **retry)
-        assert [key for key, terms in retries.items() if each.is_granted(key, **terms)] == []
+        for key, terms in retries.items():
+            with pytest.raises(Refused, match="cannot confirm yet"):
+                each.try_acquire(key, **terms)
+    assert Api(stack, first).post("hold", **hold).outcome == (503, "GRACE_PERIOD")
+    # A ping may have been delayed, so it does not vouch for a permit beyond the limit.
+    rival.ping()
+    for held in rivals:
+        assert rival.acquire(held.key, owner=held.owner, max_hold=0, **ONLY_PERMIT).token == held.token
+        assert not client.is_granted(held.key, owner=held.owner, **ONLY_PERMIT)
     for grant, mode in stale:
         assert not client.is_granted(grant.key, owner=grant.owner, **mode), grant.key
         assert client.is_granted(grant.key, **mode) == (mode is PERMIT), grant.key

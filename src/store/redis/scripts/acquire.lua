@@ -33,11 +33,15 @@ end
 -- Only reclaims and a lowered limit overfill a semaphore.
 local function is_overfull(lock) return lock.mode == MODE_PERMIT and not modes.has_room(lock, lock.limit + 1) end
 
+local function is_sessionless(request) return request.who:byte(-1) == 31 end
+
 -- A hold that is older than a data loss may have been released, and its key granted again with a greater token. A full grace
 -- period outlasts such a hold, but the roster ends that period early, and extends the hold to about its full end.
 -- Returns nil if the request may rely on the lock's holds, and otherwise when to ask again.
-local function in_doubt_until(call, lock, request)
-  if request.owner_holds or request.vouched then return nil end
+local function in_doubt_until(call, lock, request, own_hold)
+  -- The daemon's word can rest on a delayed ping, so for a surplus permit only its session's own request counts.
+  local is_own = own_hold and not is_sessionless(request)
+  if (request.owner_holds or request.vouched) and (is_own or not is_overfull(lock)) then return nil end
   local protected, opening, span, extended = unpack(
     redis.call('HMGET', call.state_key, STATE_PROTECTED, STATE_OPENING, STATE_MAX_LEASE, STATE_EXTENDED))
   local seconds, micros = string.match(opening or '', '^(%d+)%.(%d+)$')
@@ -61,13 +65,13 @@ end
 -- Whether a request that adds no count could still revive a released hold. A session's daemon replays only what it serves,
 -- but any daemon accepts a sessionless retry. The hold's own id marks a daemon that is still in its first attempt.
 local function may_revive(lock, request, hold, replays)
-  if request.who:byte(-1) ~= 31 then return not replays and is_overfull(lock) end
-  return is_overfull(lock) or hold and ops.contains(hold, request.op) and (replays or hold.id ~= request.id)
+  if not is_sessionless(request) then return not replays and is_overfull(lock) end
+  return hold and ops.contains(hold, request.op) and (replays or hold.id ~= request.id) or is_overfull(lock)
 end
 
 -- Grants the request under a token that the lock has already.
 local function share_token(call, lock, request, hold)
-  local doubt = in_doubt_until(call, lock, request)
+  local doubt = in_doubt_until(call, lock, request, hold)
   if doubt then return refuse(call, lock, request, nil, doubt) end
   return grant.add(call, lock, request, hold)
 end
@@ -116,7 +120,7 @@ return function(call, request)
   if superseded or replays and not hold then return replies.gone(lock, request.owner) end
   local holds_key = hold or lock.fields[request.owner] and locks.count(lock, request.owner) > 0
   if not holds_key then return take(call, lock, request) end
-  local doubt = may_revive(lock, request, hold, replays) and in_doubt_until(call, lock, request)
-  if doubt then return replays and replies.gone(lock, request.owner) or refuse(call, lock, request, nil, doubt) end
+  local doubt = may_revive(lock, request, hold, replays) and in_doubt_until(call, lock, request, hold)
+  if doubt then return refuse(call, lock, request, nil, doubt) end
   return reenter(call, lock, request, hold) or share_token(call, lock, request, hold)
 end
