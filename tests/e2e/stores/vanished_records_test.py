@@ -1,11 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """A lock whose record Redis drops before its time stays taken: after an eviction, a deletion or a step of the clock."""
 
+from contextlib import closing
+
 import pytest
 
 from framework.cli import holdfast
 from framework.daemon import Daemon
-from framework.redis_server import RedisServer
+from framework.redis_server import RedisNode, RedisServer
+from framework.relay import Relay
 from framework.requests import Refused, outcome
 from framework.unary_client import UnaryClient
 from framework.waiting import TIMEOUT, boot_now, until
@@ -16,8 +19,8 @@ PERMIT = {"mode": "MODE_PERMIT", "limit": 1}
 STATE = "holdfast:#state"
 
 
-def start_two(stack, url, *flags):
-    daemons = [stack.enter_context(Daemon(url, "--no-grace", f"--max-lease={LONG}s", *flags)) for _ in range(2)]
+def start_two(stack, url, *flags, max_lease=LONG):
+    daemons = [stack.enter_context(Daemon(url, "--no-grace", f"--max-lease={max_lease}s", *flags)) for _ in range(2)]
     return daemons[0], *(stack.enter_context(UnaryClient(daemon.address)) for daemon in daemons)
 
 
@@ -88,6 +91,25 @@ def test_a_step_of_the_clock_frees_nothing_early(stack, folder, monkeypatch, per
         assert_all_busy(second, keys)
     first.release(first.acquire("released", mode="MODE_SHARED"))
     second.acquire("released")
+
+
+def test_grants_resume_on_a_promoted_replica_whose_clock_is_behind(stack, folder):
+    clock = WallClock(folder)
+    clock.jump(3600)
+    primary = stack.enter_context(RedisNode(folder, "--repl-diskless-sync-delay", "0"))
+    primary.env = clock.env
+    primary.start()
+    replica = stack.enter_context(RedisNode(folder, "--replicaof", "127.0.0.1", str(primary.port))).start()
+    until(lambda: replica.client.info()["master_link_status"] == "up", TIMEOUT, "the replica follows")
+    address = stack.enter_context(closing(Relay(("127.0.0.1", 0), ("127.0.0.1", primary.port))))
+    _, *clients = start_two(stack, f"redis://127.0.0.1:{address.port}", max_lease=5)
+    before = clients[0].acquire("before", lease=5, wait=TIMEOUT / 2)
+    until(lambda: replica.client.exists("holdfast:#replicas"), TIMEOUT, "the replica has the registry")
+    primary.kill()
+    replica.client.replicaof("NO", "ONE")
+    address.lead_to(("127.0.0.1", replica.port))
+    for number, client in enumerate(clients):
+        assert client.acquire(f"after-{number}", lease=5, wait=TIMEOUT / 2).fencing_token > before.fencing_token
 
 
 def test_the_ledger_forgets_released_and_expired_locks(stack, redis_server):

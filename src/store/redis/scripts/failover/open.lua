@@ -164,6 +164,7 @@ local blind, listed, connected = registration.register({now = now, span = span, 
   cautious = cautious, last_listed = tonumber(last_listed) or 0})
 local roster = rosters.read(opening)
 if entry_until <= now then rosters.join(roster) end
+local age = dated > now + CLOCK_SKEW and now or math.max(0, now - dated) -- a date by a faster clock says nothing
 return {ANSWER_DONE, math.max(0, grace - now), now, why, inc .. '/' .. opening, early and 1 or 0, facts.registered and 1 or 0,
-  now - dated, blind, listed, span, MAX_LEASE > known_span and math.max(0, known_at - now) or 0, known_span, connected,
+  age, blind, listed, span, MAX_LEASE > known_span and math.max(0, known_at - now) or 0, known_span, connected,
   tonumber(resets or 0) or 0, rosters.row(roster)}
