@@ -47,6 +47,18 @@ class _Redis:
             self.program.kill()
         self.program = None
 
+    def save(self) -> None:
+        """Writes a snapshot. Redis refuses that while it makes one for a replica."""
+        def saves() -> bool:
+            try:
+                return self.client.save()
+            except redis.ResponseError as error:
+                if "already in progress" not in str(error):
+                    raise
+                return False
+
+        until(saves, TIMEOUT, "the snapshot is written")
+
     def restart(self):
         self.kill()
         self.start()

@@ -104,7 +104,7 @@ class _Redises(SharedStore):
     def reload(self) -> None:
         for node in self.primaries():
             node.client.mset({f"{KEY}cached:{number}": number.to_bytes(2).hex() * 4 for number in range(500)})
-            node.client.save()
+            node.save()
             node.kill()
             node.start(*_SLOW_LOADING)
 

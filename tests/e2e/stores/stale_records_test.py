@@ -47,7 +47,7 @@ def test_nobody_joins_a_hold_that_may_have_been_released(stack, folder, topology
     modes = {"shared": SHARED, "mutex": {}, "permit": PERMIT}
     stale = [(job.acquire("{k}" + name, lease=LONG, **mode), mode) for name, mode in modes.items()]
     crowd = [job.acquire("{k}crowd", lease=LONG, **SHARED) for _ in range(20)]
-    node.client.save()
+    node.save()
     for grant in crowd:
         job.release(grant)
     # Their daemon misses the release, so it restores them.
@@ -111,7 +111,7 @@ def test_a_slot_that_moves_after_a_full_grace_period_keeps_its_doubt(stack, fold
     daemon = stack.enter_context(Daemon(cluster.url, "--no-grace", f"--max-lease={2 * LONG}s"))
     client = stack.enter_context(UnaryClient(daemon.address))
     old = client.acquire("{k}read", lease=LONG, wait=TIMEOUT, **SHARED)
-    [state] = node.client.keys("holdfast:#state*")
+    [state] = [key for key in node.client.keys("holdfast:#state*") if cluster.slot_of(key, prefix="") == slot]
     node.client.delete(state)
     assert not client.is_granted("{k}free")
     node.client.hset(state, "grace", node.client.time()[0] * 1000 - 1000)  # as if it had just run out

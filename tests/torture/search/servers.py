@@ -88,7 +88,7 @@ class RedisTopology:
     def on_load(self):
         """Leaves each server a snapshot that has Holdfast's state and some locks."""
         for server in self.servers:
-            server.call("SAVE")
+            server.save()
             shutil.copy(server.folder / "dump.rdb", server.folder / "stale.rdb")
 
     def heal(self):
