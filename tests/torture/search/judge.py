@@ -36,7 +36,7 @@ def _granted_twice(uses, wiped_at):
 
 
 def _may_be_reaped(earlier, use, long_steps, starts):
-    return any(earlier.began < step < start + _CONNECTING and start < use.began for step in long_steps if step < use.began for start in starts)
+    return any(earlier.sent < step < start + _CONNECTING and start < use.began for step in long_steps if step < use.began for start in starts)
 
 
 def overlaps(uses, wiped_at, long_steps, starts):
