@@ -120,11 +120,14 @@ def test_only_its_session_reenters_a_permit_beyond_the_limit(stack, primary, sta
     # Its response stays open, so the first daemon restores it.
     hold = {"headers": {"Idempotency-Key": str(uuid.uuid4())}, "key": "k", "lease": f"{LEASE}s", "mode": "permit", "limit": 1}
     released = Api(stack, first).post("hold", **hold)
+    first.client.inspect("k")  # so no request of its own is in flight
+    first.program.stop()
     assert Api(stack, second).release(released)[0] == 200
     session = stack.enter_context(RawSession(second.address, lease=LEASE, ttl=120))
     held = session.acquire("k", max_hold=0, **permit)
     primary.crash()
     standby.promote()
+    first.program.go_on()
     assert first.pauses() and second.pauses()
     until(lambda: len(second.client.inspect("k").holders) == 2, 60, "both are restored")
 

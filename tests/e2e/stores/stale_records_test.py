@@ -72,7 +72,7 @@ def test_nobody_joins_a_hold_that_may_have_been_released(stack, folder, topology
     rivals = [rival.acquire(key, max_hold=0, **ONLY_PERMIT) for key in ("{k}moved", "{k}retried")]
     # Its response stays open.
     hold = {"headers": {"Idempotency-Key": str(uuid.uuid4())}, "key": "{k}http", "lease": f"{LONG}s"}
-    assert Api(stack, sidecar).release(Api(stack, first).post("hold", **hold))[0] == 200
+    assert Api(stack, sidecar).release(left_open := Api(stack, first).post("hold", **hold))[0] == 200
     sidecar.program.signal(signal.SIGTERM)
     sidecar.program.wait()
     number = int(roster_words()[1])
@@ -89,7 +89,8 @@ def test_nobody_joins_a_hold_that_may_have_been_released(stack, folder, topology
         for key, terms in retries.items():
             with pytest.raises(Refused, match="cannot confirm yet"):
                 each.try_acquire(key, **terms)
-    assert Api(stack, first).post("hold", **hold).outcome == (503, "GRACE_PERIOD")
+    again = Api(stack, first).post("hold", **hold)  # it is a new grant if the daemon has noticed the release
+    assert again.outcome == (503, "GRACE_PERIOD") or again.body["fencing_token"] > left_open.body["fencing_token"]
     # A ping may have been delayed, so it does not vouch for a permit beyond the limit.
     rival.ping()
     for held in rivals:
