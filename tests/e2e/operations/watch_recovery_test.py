@@ -108,7 +108,8 @@ def test_a_hold_that_is_reclaimed_after_the_watch_has_resumed_is_followed(kind: 
         return False
 
     server = stack.enter_context(closing(kind(folder)))
-    (observer, client), (holder, _) = (start(stack, server.url, "--max-lease=15s") for _ in range(2))
+    # The roster could end the grace period before the earlier gaps are counted.
+    (observer, client), (holder, _) = (start(stack, server.url, "--max-lease=15s", "--roster=off") for _ in range(2))
     session = stack.enter_context(RawSession(holder.address, lease=15, ttl=15))
     keys = [f"{{election}}{number}/" for number in range(20)]
     watchers = [watch(stack, observer, f"{key}leader", exact=True) for key in keys[:10]] + [watch(stack, observer, key) for key in keys[10:]]
