@@ -45,7 +45,8 @@ def young_store(request, folder):
 
 def test_all_daemons_grant_again_until_the_next_loss(young_store):
     url, primaries = young_store
-    with Daemon(url, "--max-lease=5m", ready=False) as first, Daemon(url, "--max-lease=5m", ready=False) as second:
+    flags = ("--max-lease=5m", "--roster=off")  # only the operator may end a grace period here
+    with Daemon(url, *flags, ready=False) as first, Daemon(url, *flags, ready=False) as second:
         for daemon in (first, second):
             until(lambda daemon=daemon: in_grace(daemon, "k"), 10, "the daemon is in its grace period")
         assert end_grace(first)
