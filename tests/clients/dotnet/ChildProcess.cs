@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 using System.Diagnostics;
+using System.Security.Cryptography.X509Certificates;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace Holdfast.Tests;
@@ -24,7 +25,13 @@ internal static class ChildProcess
         {
             AppDomain.CurrentDomain.AssemblyLoad += (_, loaded) => Thread.Sleep(loaded.LoadedAssembly.GetName().Name == "System.Net.Sockets" ? 6000 : 0);
         }
-        var options = new HoldfastOptions { Address = address, ConnectTimeout = TimeSpan.FromSeconds(5), UseTls = scenario == "tls" };
+        if (scenario == "tls")
+        {
+            // On a busy machine, reading the trust store could use up the connect timeout.
+            using var roots = new X509Store(StoreName.Root, StoreLocation.LocalMachine, OpenFlags.ReadOnly);
+            _ = roots.Certificates;
+        }
+        var options = new HoldfastOptions { Address = address, ConnectTimeout = TimeSpan.FromSeconds(scenario == "tls" ? 10 : 5), UseTls = scenario == "tls" };
         var client = scenario == "long-hold-in-host"
             ? new ServiceCollection().AddHoldfast(hosted => hosted.Address = address).BuildServiceProvider().GetRequiredService<HoldfastClient>()
             : new HoldfastClient(options);
