@@ -146,7 +146,8 @@ absl::Status Validate(const OpenSession& command, const EngineOptions& options) 
   }
   if (command.detachable && command.reconnect_grace != absl::ZeroDuration()) {
     return Fail(Reason::kInvalidField, "features",
-                "features must not include \"detach\" in a new session with a reconnect_grace");
+                "features must not include \"detach\" or \"resume\" in a new session with a "
+                "reconnect_grace");
   }
   if (command.known.size() > limits::kMaxHoldsToResume) {
     return Fail(
