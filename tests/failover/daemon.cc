@@ -118,6 +118,16 @@ void Daemon::Acquire() {
     op.hold.name = returning_.back().name;
     op.hold.owner = returning_.back().owner;
     returning_.pop_back();
+    // A delayed ping makes the engine vouch for a released permit. The store can tell only if it
+    // has all the true holders.
+    const auto is_stored = [&](const auto& lock) {
+      return lock->acquire.hold.name == op.hold.name && !lock->acquire.hold.session.empty() &&
+             lock->stored_at >= lost_at_;
+    };
+    if (std::ranges::count_if(in_use, is_stored) == kPermits) {
+      world_.Count("reentry of a surplus permit");
+      op.operation.emplace<operation::Probe>().vouched = true;
+    }
   }
   if (!world_.Chance(options_.sessionless_percent)) op.hold.session = id;
   if (op.hold.name.key.view()[0] == 's') {
@@ -216,13 +226,13 @@ void Daemon::OnStoreReply(StoreReply reply) {
   const auto* const acquire = std::get_if<AcquireOp>(&request.op);
   const auto* const granted = std::get_if<Granted>(&reply.result);
   world_.Note(options_.name, " < ", id, " ", HoldOf(request).name.key, " ", Describe(reply));
-  if (acquire != nullptr && acquire->is<operation::Acquire>()) {
+  if (acquire != nullptr && acquire->attempt() != nullptr) {
     if (granted != nullptr || std::holds_alternative<Busy>(reply.result)) last_served_ = now;
     if (granted == nullptr) return;
     const BootTime valid_until = sent + granted->lease_remaining - kValidityMargin;
     if (valid_until <= now) return;
     const auto lock =
-        std::make_shared<Lock>(Lock{*acquire, granted->token, sent, now, valid_until});
+        std::make_shared<Lock>(Lock{*acquire, granted->token, sent, now, valid_until, sent});
     checker_.OnGranted(lock, sent);
     const absl::Duration use = world_.Millis(0, world_.Chance(70) ? 1000 : 10'000);
     holds_[id] = {lock, sent + acquire->lease / 3, now + use, losses_, losses_, granted->note};
@@ -248,6 +258,7 @@ void Daemon::OnStoreReply(StoreReply reply) {
   } else if (granted != nullptr) {
     hold.note = granted->note;
     hold.restored = losses;
+    hold.lock->stored_at = sent;
     if (sent + granted->lease_remaining >= hold.lock->valid_until) hold.losses = losses;
     world_.Count("reclaim");
   } else if (std::holds_alternative<HoldGone>(reply.result) && losses == losses_) {

@@ -23,6 +23,7 @@ struct Lock {
   BootTime asked_at;
   BootTime granted_at;
   BootTime valid_until;  // by its holder's clock; lowered at its release
+  BootTime stored_at;    // when its grant or its last reclaim was requested
 };
 
 // Checks each grant against the locks that are in use.

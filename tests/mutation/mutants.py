@@ -31,6 +31,7 @@ DAEMONS = ("e2e", "locks/other_daemons_test.py")
 MUTANTS = [
     ("ledger-restored", ("e2e", "stores/roster_test.py"), "ledger.lua", "if ttl > 0 then", "if false then"),
     ("released-hold-joined", ("failover", "*.LostReleases"), "acquire.lua", "if not seconds then", "if true then"),
+    ("surplus-permit-reentered", ("failover", "*.LostReleases"), "acquire.lua", " and (is_own or not is_overfull(lock))", ""),
     ("admin-rpc-unchecked", RIGHTS, "guarded_service.cc", "rule == RpcRule::kAdmin", "false"),
     ("plaintext-token-accepted", ACCESS, "access_control.cc", "!peer.confidential", "false"),
     ("proxy-close-frees", DEATH, "handshake.cc", "cut_ || options_.behind_proxy", "cut_"),
