@@ -148,7 +148,9 @@ def test_postgres_is_found_where_debians_libpq_would_look(root):
             (root.path / folder).mkdir(parents=True)
         socket = f".s.PGSQL.{server.port}"
         (root.path / "var/run/postgresql" / socket).hardlink_to(server.data / socket)
-        (root.path / "etc/postgresql-common/pg_service.conf").write_text(f"[locks]\nhost=127.0.0.1\nport={server.port}\n")
-        for url in (f"postgresql://holdfast@:{server.port}/postgres", "postgresql://holdfast@/postgres?service=locks"):
+        (root.path / "etc/postgresql-common/pg_service.conf").write_text(
+            f"[locks]\nhost=127.0.0.1\nport={server.port}\n[local]\nport={server.port}\n")
+        for url in (f"postgresql://holdfast@:{server.port}/postgres", "postgresql://holdfast@/postgres?service=locks",
+                    "postgresql://holdfast@/postgres?service=local"):
             with root.daemon(url):
                 assert root.takes_a_lock()

@@ -67,18 +67,6 @@ std::vector<std::string> ListOf(const Parameters& parameters, const std::string&
   return {};
 }
 
-// Without a host, the release's libpq looks for a socket in /tmp. Distributions put it elsewhere.
-void PreferSystemSocket(Parameters& server) {
-  constexpr const char* kFolder = "/var/run/postgresql";
-  const auto value = [&server](const char* keyword) {
-    return absl::StrJoin(ListOf(server, keyword), "");
-  };
-  if (server.contains("service") || !value("host").empty() || !value("hostaddr").empty()) return;
-  if (access(absl::StrCat(kFolder, "/.s.PGSQL.", value("port")).c_str(), F_OK) == 0) {
-    server["host"] = kFolder;
-  }
-}
-
 absl::StatusOr<std::vector<Parameters>> SplitByHost(const Parameters& parameters) {
   const size_t count =
       std::max(ListOf(parameters, "host").size(), ListOf(parameters, "hostaddr").size());
@@ -114,6 +102,33 @@ std::string PasswordOfLocalhost(Parameters parameters) {
   const std::unique_ptr<PGconn, decltype(&PQfinish)> unused(
       Connect(parameters, PQconnectStartParams), PQfinish);
   return std::string(absl::NullSafeStringView(PQpass(unused.get())));
+}
+
+// Only for looking up the address, which may be in the service file. libpq reads that before it
+// rejects the mode, so nothing is sent.
+Parameters WithService(Parameters parameters) {
+  if (!parameters.contains("service")) return parameters;
+  parameters["sslmode"] = "none";
+  const std::unique_ptr<PGconn, decltype(&PQfinish)> unused(
+      Connect(parameters, PQconnectStartParams), PQfinish);
+  const std::unique_ptr<PQconninfoOption, decltype(&PQconninfoFree)> all(PQconninfo(unused.get()),
+                                                                         PQconninfoFree);
+  for (const PQconninfoOption* one = all.get(); one != nullptr && one->keyword != nullptr; ++one) {
+    if (one->val != nullptr) parameters.try_emplace(one->keyword, one->val);
+  }
+  return parameters;
+}
+
+// Without a host, the release's libpq looks for a socket in /tmp. Distributions put it elsewhere.
+void PreferSystemSocket(Parameters& server) {
+  constexpr const char* kFolder = "/var/run/postgresql";
+  const auto value = [address = WithService(server)](const char* keyword) {
+    return absl::StrJoin(ListOf(address, keyword), "");
+  };
+  if (!value("host").empty() || !value("hostaddr").empty()) return;
+  if (access(absl::StrCat(kFolder, "/.s.PGSQL.", value("port")).c_str(), F_OK) == 0) {
+    server["host"] = kFolder;
+  }
 }
 
 }  // namespace
@@ -188,11 +203,14 @@ absl::StatusOr<std::unique_ptr<Connection>> Connection::Open(const Parameters& p
   PGconn* const opened = Connect(parameters, PQconnectdbParams);
   auto connection = std::make_unique<Connection>(opened);
   // libpq takes a socket for localhost only in its own default folder, which differs between
-  // builds.
-  if (PQconnectionNeedsPassword(opened) != 0 && absl::StartsWith(PQhost(opened), "/")) {
+  // builds. Elsewhere it finds no password, or that of a later line with a wildcard.
+  const bool lacks_password =
+      PQconnectionNeedsPassword(opened) != 0 ||
+      absl::StrContains(PQerrorMessage(opened), "password retrieved from file");
+  if (lacks_password && absl::StartsWith(PQhost(opened), "/")) {
     Parameters local = parameters;
-    local["password"] = PasswordOfLocalhost(parameters);
-    if (!local["password"].empty()) return Open(local);
+    const std::string& password = local["password"] = PasswordOfLocalhost(parameters);
+    if (!password.empty() && password != PQpass(opened)) return Open(local);
   }
   if (PQstatus(opened) != CONNECTION_OK || PQsetnonblocking(opened, 1) != 0) {
     const absl::Status why = connection->WhyBroken();

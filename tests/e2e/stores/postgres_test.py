@@ -374,8 +374,8 @@ def test_behind_pgbouncer_waiters_poll_and_no_session_state_is_left(server, sche
                           "('application_name', 'client_encoding', 'DateStyle', 'TimeZone', 'transaction_isolation')") == []
 
 
-@pytest.mark.parametrize("host", ["localhost", "the socket's folder"])
-def test_the_password_file_names_a_socket_in_either_way(stack, folder, host):
+@pytest.mark.parametrize("host, rest", [("localhost", ""), ("localhost", "*:*:*:*:other"), ("the socket's folder", "*:*:*:*:other")])
+def test_the_password_file_names_a_socket_in_either_way(stack, folder, host, rest):
     server = stack.enter_context(PostgresServer())
     server.sql("CREATE ROLE locks LOGIN SUPERUSER PASSWORD 'secret'")
     server.sql("ALTER SYSTEM SET unix_socket_directories = %s", str(server.folder))
@@ -383,7 +383,7 @@ def test_the_password_file_names_a_socket_in_either_way(stack, folder, host):
     server.shut_down()
     server.start()
     passfile = pathlib.Path(folder, "pgpass")
-    passfile.write_text(f"{host if host == 'localhost' else server.folder}:{server.port}:postgres:locks:secret\n")
+    passfile.write_text(f"{host if host == 'localhost' else server.folder}:{server.port}:postgres:locks:secret\n{rest}\n")
     passfile.chmod(0o600)
     _, client = start(stack, f"postgresql://locks@:{server.port}/postgres?host={server.folder}", env={"PGPASSFILE": str(passfile)})
     assert client.is_granted("k")
