@@ -93,7 +93,7 @@ void JudgePersistence(const ServerFacts& server, const Check& check) {
   if (info.Number("aof_enabled") == 1) return check.Ok("appendonly is on");
   const bool no_snapshots = server.config.ok() && server.config->Text("save").empty();
   check.Ok(StrCat(no_snapshots ? "no persistence" : "appendonly is off",
-                  ": a restart ends sessionless locks, and sessions reclaim theirs"));
+                  ": a restart can lose sessionless locks, and sessions reclaim theirs"));
 }
 
 void JudgePermissions(const ServerFacts& server, const DiagnosisSettings& settings,
