@@ -19,6 +19,8 @@
 namespace holdfast::server {
 namespace {
 
+constexpr std::array kCrashSignals = {SIGSEGV, SIGILL, SIGFPE, SIGABRT, SIGBUS, SIGTRAP};
+
 std::array<char, 256> crash_headline = {};
 
 // Abseil's own unwinder needs frame pointers, which neither our code nor its libraries keep.
@@ -38,9 +40,29 @@ void WriteHeadlineOnce(const char* /*line*/) {
       write(STDERR_FILENO, crash_headline.data(), std::strlen(crash_headline.data()));
 }
 
+// Process 1, as in a container, survives the signal that Abseil raises again. A real fault recurs
+// before the alarm, and can dump core.
+void ExitSoon(int number) {
+  static std::atomic<int> exit_code;
+  exit_code = 128 + number;
+  static_cast<void>(std::signal(number, SIG_DFL));
+  static_cast<void>(std::signal(SIGALRM, [](int) { _exit(exit_code); }));
+  alarm(1);
+}
+
 }  // namespace
 
+sigset_t AllSignalsButCrashes() {
+  sigset_t signals;
+  sigfillset(&signals);
+  for (const int number : kCrashSignals) sigdelset(&signals, number);
+  return signals;
+}
+
 void ReportCrashes() {
+  if (getpid() == 1) {
+    for (const int number : kCrashSignals) static_cast<void>(std::signal(number, ExitSoon));
+  }
   Dl_info program = {};
   dladdr(crash_headline.data(), &program);
   absl::SNPrintF(crash_headline.data(), crash_headline.size(),
@@ -53,7 +75,7 @@ void ReportCrashes() {
 
   absl::FailureSignalHandlerOptions options;
   options.writerfn = WriteHeadlineOnce;
-  options.call_previous_handler = true;  // a sanitizer's
+  options.call_previous_handler = true;  // ExitSoon, or a sanitizer's
   // Abseil takes SIGTERM for a failure too.
   const auto on_term = std::signal(SIGTERM, SIG_DFL);
   absl::InstallFailureSignalHandler(options);

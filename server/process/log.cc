@@ -18,6 +18,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
+#include "server/process/crash_report.h"
 #include "server/process/library_log.h"
 #include "src/base/limits.h"
 #include "src/base/terminal_text.h"
@@ -115,9 +116,8 @@ class Sink final : public spdlog::sinks::stderr_sink_mt {
 
 // With a thread that writes. Signals are for others.
 std::shared_ptr<spdlog::details::thread_pool> MakeQueue() {
-  sigset_t all;
+  const sigset_t all = AllSignalsButCrashes();
   sigset_t before;
-  sigfillset(&all);
   pthread_sigmask(SIG_SETMASK, &all, &before);
   spdlog::init_thread_pool(limits::kMaxQueuedLogLines, 1);
   pthread_sigmask(SIG_SETMASK, &before, nullptr);

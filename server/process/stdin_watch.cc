@@ -11,6 +11,8 @@
 #include <cstdlib>
 #include <thread>
 
+#include "server/process/crash_report.h"
+
 namespace holdfast::server {
 namespace {
 
@@ -29,9 +31,8 @@ void ReadUntilEnd() {
 
 void ExitOnStdinClose() {
   // The thread inherits this mask. It must leave all signals to the SignalThread.
-  sigset_t all;
+  const sigset_t all = AllSignalsButCrashes();
   sigset_t before;
-  sigfillset(&all);
   pthread_sigmask(SIG_SETMASK, &all, &before);
   std::thread([] {
     ReadUntilEnd();
