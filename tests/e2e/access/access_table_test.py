@@ -36,10 +36,10 @@ def handle_of(key):
 
 # The right that each needs, and a call of it for a key. An admitted call may still fail for another reason.
 RPCS = {
-    "Hold": ("acquire", lambda c, key: next(c.stub.Hold(lock_pb2.HoldRequest(key=key, lease=duration(0.1)), timeout=TIMEOUT))),
+    "Hold": ("acquire", lambda c, key: next(c.stub.Hold(lock_pb2.HoldRequest(key=key), timeout=TIMEOUT))),
     "ReleaseHold": ("acquire", lambda c, key: c.call("ReleaseHold", lock_pb2.ReleaseHoldRequest(handle=handle_of(key)))),
-    "Acquire": ("acquire", lambda c, key: c.try_acquire(key, lease=0.1)),
-    "AcquireAll": ("acquire", lambda c, key: c.try_acquire_all(["team/first", key], lease=0.1)),
+    "Acquire": ("acquire", lambda c, key: c.try_acquire(key, lease=30)),
+    "AcquireAll": ("acquire", lambda c, key: c.try_acquire_all(["team/first", key], lease=30)),
     "Renew": ("acquire", lambda c, key: c.call("Renew", requests_pb2.RenewRequest(key=key, **NOBODYS))),
     "Release": ("acquire", lambda c, key: c.call("Release", requests_pb2.ReleaseRequest(key=key, **NOBODYS))),
     "Session": ("acquire", lambda c, key: c.session().try_acquire(key)),
