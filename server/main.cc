@@ -3,6 +3,7 @@
 // holdfastd. Exit codes as in sysexits.h: 64 wrong options, 69 the store, an address or a TLS file
 // cannot be used.
 #include <grpcpp/version_info.h>
+#include <openssl/crypto.h>
 #include <sysexits.h>
 #include <unistd.h>
 
@@ -84,6 +85,8 @@ int main(int argc, char** argv) {
   absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
   ReportCrashes();
   UseSystemFiles();
+  // gRPC's threads can outlive main, and still use OpenSSL.
+  OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
   holdfast::ReadGrpcOnWaitingThreads(GRPC_CPP_VERSION_MINOR);
   const std::vector<std::string> arguments(argv + 1, argv + argc);
   const auto load = [&arguments] { return LoadOptions(arguments, ProcessEnvironment); };

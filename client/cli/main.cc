@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <grpc/support/log.h>
 #include <grpcpp/version_info.h>
+#include <openssl/crypto.h>
 #ifdef HOLDFAST_STATIC_CLI
 #include <nss.h>
 #endif
@@ -37,6 +38,8 @@ void SilenceGrpc() {
 int main(int argc, char** argv) {
   using namespace holdfast::cli;
   ReserveStandardDescriptors();
+  // gRPC's threads can outlive main, and still use OpenSSL.
+  OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
 #ifdef HOLDFAST_STATIC_CLI
   // Any other source in nsswitch.conf would load the host's glibc beside the linked one.
   __nss_configure_lookup("hosts", "files dns");
