@@ -254,6 +254,7 @@ TEST_P(LineTest, WhatWasClaimedIsNotPassedOn) {
 }
 
 TEST_P(LineTest, WhoOnlyAsksForHisOwnKeyClaimsNone) {
+  Daemon("c");  // its start can outlast the time to claim
   Take();
   Wait("b", 1);
   Give();
