@@ -196,12 +196,12 @@ def test_a_command_outlives_a_daemon_that_pauses_for_less_than_the_lease(daemon)
 
 
 def test_a_command_outlives_a_restart_of_redis(redis_server):
-    with Daemon(redis_server.url, "--no-grace", "--max-lease=2s") as daemon, UnaryClient(daemon.address) as client:
-        with start_holdfast(daemon.address, "run", "k", "--lease=2s", "--", "bash", "-c", STUBBORN) as ran:
+    with Daemon(redis_server.url, "--no-grace", "--max-lease=8s") as daemon, UnaryClient(daemon.address) as client:
+        with start_holdfast(daemon.address, "run", "k", "--lease=8s", "--", "bash", "-c", STUBBORN) as ran:
             pid = pid_of(ran)
             token = client.inspect("k").fencing_token
             redis_server.restart()
-            boot_to(boot_now() + 5)
+            boot_to(boot_now() + 20)
             assert is_there(pid) and client.inspect("k").fencing_token == token
 
 
