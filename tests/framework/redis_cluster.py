@@ -151,6 +151,8 @@ class RedisCluster:
 
     def _is_whole(self, port):
         info, replication = self.ask(port, "CLUSTER INFO"), self._info(port)
+        if info["cluster_slots_assigned"] != str(SLOTS):
+            return False
         return info["cluster_state"] == "ok" and info["cluster_known_nodes"] == str(len(self.servers)) and (
             replication.get("master_link_status") == "up" or replication["connected_slaves"] == 1)
 

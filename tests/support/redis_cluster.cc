@@ -83,6 +83,7 @@ bool RedisCluster::IsWhole() {
     const absl::string_view attached =
         i < primaries() ? "connected_slaves:1" : "master_link_status:up";
     if (!absl::StrContains(info, "cluster_state:ok") || !absl::StrContains(replication, attached) ||
+        !absl::StrContains(info, "cluster_slots_assigned:16384") ||
         !absl::StrContains(info, absl::StrCat("cluster_known_nodes:", nodes_.size()))) {
       return false;
     }
