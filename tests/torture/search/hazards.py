@@ -26,7 +26,8 @@ class Hazards:
         self._pressure_until = 0.0
         self.cuts: list[tuple[float, float]] = []
         self.removals: list[tuple[float, float]] = []  # the spans in which records vanished
-        self.traceless: list[float] = []  # the moments of faults that a daemon cannot notice if it starts later
+        self.traceless: list[float] = []  # the moments of removals that a daemon cannot notice if it starts later
+        self.forward_steps: list[float] = []  # of a clock; it cannot notice these either
         self.long_steps: list[float] = []  # after these, such a daemon also reaps what the others rely on
         self.lateness = 0.0  # by how much clock steps may delay an expiry
 
@@ -116,7 +117,7 @@ class Hazards:
         self.lateness += min(abs(seconds), lease + 1)
         if seconds > 0:
             self.removals.append((began, boot_now()))
-            self.traceless.append(boot_now())
+            self.forward_steps.append(boot_now())
         if seconds > 2 * lease:
             self.long_steps.append(boot_now())
         return f"by {seconds} s on {', '.join(map(str, servers))}"

@@ -39,11 +39,13 @@ def _may_be_reaped(earlier, use, long_steps, starts):
     return any(earlier.sent < step < start + _CONNECTING and start < use.began for step in long_steps if step < use.began for start in starts)
 
 
-def overlaps(uses, wiped_at, long_steps, starts):
+def overlaps(uses, wiped_at, forward_steps, long_steps, starts):
     for of_key in _by_key(uses):
         for number, use in enumerate(of_key):
             others = [other for other in of_key[:number] if other.ended > use.began and not (use.shared and other.shared)]
             others = [other for other in others if not (_missed_a_wipe(use, other, wiped_at) or _may_be_reaped(other, use, long_steps, starts))]
+            # A daemon that missed a clock step removes all of a key's expired holds with one grant, so the others find their places free.
+            others = [other for other in others if not any(_missed_a_wipe(grant, other, forward_steps) for grant in of_key[:number])]
             if len(others) >= max(use.permits, 1):
                 length = min(other.ended for other in others) - use.began
                 text = f"{use.key} was granted to {_name(use)} while {' and '.join(map(_name, others))} relied on it for {length:.1f} s"

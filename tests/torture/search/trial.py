@@ -171,13 +171,13 @@ def run(topology, seed, sequence, *, sticky, only, light, lease, older):
 
     fleet_faults = [fault for member in fleet.members for fault in member.faults]
     away = outages.spans + links.outages + hazard.cuts
-    unnoticed = [*store.wiped_at, *hazard.traceless]
+    unnoticed = [*store.wiped_at, *hazard.traceless, *hazard.forward_steps]
     returns = [*getattr(store, "returns", ()), *(healed for _, healed in hazard.cuts)]
     disturbances = [*(moment for moment, _ in timeline.log), *(last for _, last in away)]
     for member in fleet.members:  # a daemon that starts in an outage first sees the store afterwards
         member.started_at = [max([start, *(last for first, last in links.outages if first < start)]) for start in member.started_at]
     starts = [moment for member in fleet.members for moment in member.started_at]
-    result.faults += [*judge.overlaps(load.uses, unnoticed, hazard.long_steps, starts),
+    result.faults += [*judge.overlaps(load.uses, unnoticed, hazard.forward_steps, hazard.long_steps, starts),
                       *judge.false_losses(load.uses, lease, away, fleet_faults, store_steps + hazard.cuts, links.slow, returns,
                                           unnoticed, hazard.removals),
                       *judge.long_pauses(load.uses, end, max_lease + hazard.lateness, disturbances), *judge.revivals(load.revived)]
