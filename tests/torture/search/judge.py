@@ -79,11 +79,11 @@ def _time_within(spans, start, end):
     return sum(max(0, min(end, last) - max(start, first)) for first, last, *_ in spans)
 
 
-def false_losses(uses, lease, outages, fleet_faults, store_steps, slow, returns, wiped_at, removals):
+def false_losses(uses, lease, outages, fleet_faults, store_steps, slow, returns, wiped_at, removals, skew):
     """A lock may expire when its store or a daemon was away for part of its last lease. It must not be taken early, unless
     a session with a reconnect grace moved between a loss of data and the reclaim, or a stalled primary `returns`
     with grants of its own. A resume can also miss the one renewal that a failover has lost. A holder loses a lock whose
-    record has vanished in one of the `removals`.
+    record has vanished in one of the `removals`. After a failover, a lease ends early by the `skew` of the two servers' clocks.
 
     A store that is `slow`, within a fifth of the lease, excuses only what needs several round trips: a contended key, a move,
     or the recovery from another fault."""
@@ -105,7 +105,7 @@ def false_losses(uses, lease, outages, fleet_faults, store_steps, slow, returns,
             away += _time_within(slow, since, use.lost_at)
         # A default session outlives its daemon, so a crash counts only by its length.
         crashed = use.client not in DEFAULT_CLIENTS and any(kind == "crash" and since < last for _, last, kind in fleet_faults)
-        if use.valid_for > lease / 6 or not (crashed or away > lease / 6):
+        if use.valid_for - skew > lease / 6 or not (crashed or away > lease / 6):
             text = f"{_name(use)} lost {use.key} ({use.loss}) with {use.valid_for:.1f} s left, after outages of {away:.1f} s"
             yield "loss", use.lost_at, text
 

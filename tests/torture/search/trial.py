@@ -179,7 +179,7 @@ def run(topology, seed, sequence, *, sticky, only, light, lease, older):
     starts = [moment for member in fleet.members for moment in member.started_at]
     result.faults += [*judge.overlaps(load.uses, unnoticed, hazard.forward_steps, hazard.long_steps, starts),
                       *judge.false_losses(load.uses, lease, away, fleet_faults, store_steps + hazard.cuts, links.slow, returns,
-                                          unnoticed, hazard.removals),
+                                          unnoticed, hazard.removals, hazard.skew),
                       *judge.long_pauses(load.uses, end, max_lease + hazard.lateness, disturbances), *judge.revivals(load.revived)]
     if not store.wiped_at:
         result.faults += judge.falling_tokens(load.uses)
