@@ -30,7 +30,7 @@ class Hazards:
         self.forward_steps: list[float] = []  # of a clock; it cannot notice these either
         self.long_steps: list[float] = []  # after these, such a daemon also reaps what the others rely on
         self.lateness = 0.0  # by how much clock steps may delay an expiry
-        self.skew = 0.0  # by how much a primary's clock was set behind its replicas'
+        self.skewed_at: list[float] = []  # when a primary's clock was set behind its replicas'
 
     def cut_zone(self, choice: int) -> str:
         """Cuts off a primary's zone, or in one variant the next zone, with half of the daemons. The next steps run meanwhile."""
@@ -116,7 +116,7 @@ class Hazards:
         if of_all:
             self._hosts.first_shift += seconds
         elif seconds < 0:
-            self.skew -= seconds
+            self.skewed_at.append(began)
         self.lateness += min(abs(seconds), lease + 1)
         if seconds > 0:
             self.removals.append((began, boot_now()))

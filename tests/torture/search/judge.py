@@ -3,11 +3,12 @@
 import itertools
 from collections import defaultdict
 
-from load import ANCHOR, DEFAULT_CLIENTS, NOT_RECLAIMED, NOT_RESUMED, TAGS, tag_of
+from load import ANCHOR, DEFAULT_CLIENTS, NOT_RECLAIMED, NOT_RESUMED, TAGS, Use, tag_of
 
 # Beyond a grace period: two servers' clock skew, the reconnection to the store, and a busy test machine.
 PAUSE_SLACK = 6
 _CONNECTING = 0.5  # from a daemon's start to its first write
+_NOTICING = 0.5  # from a reclaim until its client has seen the result
 
 
 def _by_key(uses):
@@ -79,11 +80,22 @@ def _time_within(spans, start, end):
     return sum(max(0, min(end, last) - max(start, first)) for first, last, *_ in spans)
 
 
-def false_losses(uses, lease, outages, fleet_faults, store_steps, slow, returns, wiped_at, removals, skew):
+def _met_a_vanished_record(use: Use, uses: list[Use], lease: float, removals: list[tuple[float, float]], skewed_at: list[float]) -> bool:
+    """Redis restores no reader or permit while a missing record keeps the key taken. That record was removed, or it has expired by
+    the new primary's clock but not by the daemon's cautious time: because the servers' clocks differ, or only just."""
+    if not (use.shared or use.permits) or use.loss not in ("STORE_LOST_IT", NOT_RECLAIMED):
+        return False
+    asked = [other.sent for other in uses if other.key == use.key]
+    return (any(max(min(asked), use.lost_at - lease - 1) < last and first < use.lost_at for first, last in removals)
+            or any(moment < use.lost_at for moment in skewed_at)
+            or any(0 <= use.lost_at - sent - lease < _NOTICING for sent in asked))
+
+
+def false_losses(uses, lease, outages, fleet_faults, store_steps, slow, returns, wiped_at, removals, skewed_at, has_ledger):
     """A lock may expire when its store or a daemon was away for part of its last lease. It must not be taken early, unless
     a session with a reconnect grace moved between a loss of data and the reclaim, or a stalled primary `returns`
     with grants of its own. A resume can also miss the one renewal that a failover has lost. A holder loses a lock whose
-    record has vanished in one of the `removals`. After a failover, a lease ends early by the `skew` of the two servers' clocks.
+    record has vanished in one of the `removals`.
 
     A store that is `slow`, within a fifth of the lease, excuses only what needs several round trips: a contended key, a move,
     or the recovery from another fault."""
@@ -91,6 +103,8 @@ def false_losses(uses, lease, outages, fleet_faults, store_steps, slow, returns,
     for use in (use for use in uses if use.loss not in ("", "DRAINED")):
         since = use.lost_at - lease - 1
         if any(use.sent < last and first < use.lost_at and since < last for first, last in removals):
+            continue
+        if has_ledger and _time_within(outages + store_steps, since, use.lost_at) and _met_a_vanished_record(use, uses, lease, removals, skewed_at):
             continue
         # TAKEN_OVER: the stalled primary granted a late copy of the holder's own request.
         if use.loss in ("STORE_LOST_IT", "TAKEN_OVER", NOT_RECLAIMED) and any(since < moment < use.lost_at for moment in returns):
@@ -105,7 +119,7 @@ def false_losses(uses, lease, outages, fleet_faults, store_steps, slow, returns,
             away += _time_within(slow, since, use.lost_at)
         # A default session outlives its daemon, so a crash counts only by its length.
         crashed = use.client not in DEFAULT_CLIENTS and any(kind == "crash" and since < last for _, last, kind in fleet_faults)
-        if use.valid_for - skew > lease / 6 or not (crashed or away > lease / 6):
+        if use.valid_for > lease / 6 or not (crashed or away > lease / 6):
             text = f"{_name(use)} lost {use.key} ({use.loss}) with {use.valid_for:.1f} s left, after outages of {away:.1f} s"
             yield "loss", use.lost_at, text
 

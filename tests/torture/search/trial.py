@@ -24,6 +24,7 @@ from framework.unary_client import UnaryClient
 from framework.waiting import boot_now
 from postgres import PooledPostgres, Postgres, SynchronousPostgres
 from schedule import NotApplicable, Timeline
+from servers import RedisTopology
 
 TOPOLOGIES = {"sentinel": Sentinel, "address": MovingAddress, "cluster": Cluster, "valkey": ValkeyCluster, "etcd": Etcd,
               "zookeeper": ZooKeeper, "postgres": Postgres, "postgres-sync": SynchronousPostgres, "pgbouncer": PooledPostgres,
@@ -179,7 +180,7 @@ def run(topology, seed, sequence, *, sticky, only, light, lease, older):
     starts = [moment for member in fleet.members for moment in member.started_at]
     result.faults += [*judge.overlaps(load.uses, unnoticed, hazard.forward_steps, hazard.long_steps, starts),
                       *judge.false_losses(load.uses, lease, away, fleet_faults, store_steps + hazard.cuts, links.slow, returns,
-                                          unnoticed, hazard.removals, hazard.skew),
+                                          unnoticed, hazard.removals, hazard.skewed_at, isinstance(store, RedisTopology)),
                       *judge.long_pauses(load.uses, end, max_lease + hazard.lateness, disturbances), *judge.revivals(load.revived)]
     if not store.wiped_at:
         result.faults += judge.falling_tokens(load.uses)
