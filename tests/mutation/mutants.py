@@ -79,6 +79,7 @@ MUTANTS = [
     ("empty-session-lingers", OTHERS, "session_lifecycle.cc", "} else if (session->channel() == 0) {", "} else if (false) {"),
     ("other-terms-replayed", BALANCING, "grants.cc", "if (IsOfOtherCommand(", "if (false && IsOfOtherCommand("),
     ("crossing-grant-outlasts-lease", OUTAGES, "ending.cc", "return since != nullptr &&", "return false &&"),
+    ("clock-step-forces", ("unit_engine", "ForceRelease.*"), "watchdog.cc", "> lease + SafetyMargin(lease)", "== absl::InfiniteDuration()"),
     ("nested-release-frees", ENGINE, "releases.cc", "command.nested && hold->count ==", "false && hold->count =="),
     ("takeover-overtakes-release", ELSEWHERE, "resumes.cc", "if (HasPendingRelease(", "if (false && HasPendingRelease("),
     ("failed-set-keeps-key", ELSEWHERE, "acquire_sets.cc", "!IsMember(*hold)", "false"),

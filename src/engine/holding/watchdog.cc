@@ -34,9 +34,11 @@ std::optional<Renewed> RenewedBy(const StoreReply& reply) {
   return Renewed{reclaimed->lease_remaining, reclaimed->max_hold_remaining, reclaimed->note};
 }
 
-// A force-release shows as a max hold that ends earlier than it was granted.
+// A force-release moves the max hold to the end of the lease. A forward step of the store's clock
+// also brings it nearer, but that only matters once it cuts a lease short.
 bool WasForced(const Hold& hold, const Renewed& renewed, BootTime now) {
-  if (renewed.max_hold_remaining == absl::InfiniteDuration()) return false;
+  const absl::Duration lease = std::max(hold.lease(), renewed.lease_remaining);
+  if (renewed.max_hold_remaining > lease + SafetyMargin(lease)) return false;
   // An upper bound, because the response took some time.
   const BootTime end = now + renewed.max_hold_remaining;
   return end + SafetyMargin(renewed.max_hold_remaining) < hold.details->max_hold_end;

@@ -117,6 +117,21 @@ TEST(ForceRelease, AMaxHoldThatComesNearIsNotTakenForOne) {
   EXPECT_EQ(rig.Find<Lost>(1)->reason, LossReason::kMaxHold);
 }
 
+TEST(ForceRelease, AStepOfTheStoresClockIsNotTakenForOne) {
+  EngineRig rig;
+  rig.Open(1, absl::ZeroDuration());
+  Acquire acquire = rig.MakeAcquire("k", kAlice);
+  acquire.max_hold = absl::Minutes(3);
+  rig.Take(1, acquire);
+  rig.StepStoreClock(absl::Seconds(5));
+  rig.Pass(absl::Seconds(140));
+  EXPECT_EQ(rig.Count<Lost>(1), 0);
+  // The client still counts on three minutes, so it is notified before the store ends the hold.
+  rig.Pass(absl::Seconds(20));
+  EXPECT_EQ(rig.Count<Lost>(1), 1);
+  EXPECT_EQ(rig.OwnerOf("k"), kAlice);
+}
+
 TEST(ForceRelease, OfAFreeKeyOrAnotherHoldEndsNothing) {
   EngineRig rig;
   rig.Open(1);

@@ -55,7 +55,7 @@ class EngineRig {
     connected_ = false;
     table_.news().Close();
     for (const StoreRequest& request : std::exchange(held_up_, {})) {
-      if (carry_out) table_.Apply(request, now_);
+      if (carry_out) table_.Apply(request, now_ + step_);
       engine_.OnStoreReply(
           StoreReply{request.id, StoreFailure{StoreFailureKind::kUnreachable, true, "broken"}},
           now_);
@@ -87,7 +87,7 @@ class EngineRig {
     const std::vector<StoreRequest> requests = std::exchange(held_up_, {});
     for (size_t i = 0; i < requests.size(); ++i) {
       const bool followed = i + 1 < requests.size() && FollowsRelease(requests[i], requests[i + 1]);
-      replies.push_back(table_.Apply(requests[i], now_, followed));
+      replies.push_back(table_.Apply(requests[i], now_ + step_, followed));
     }
     answering_ = true;
     while (!replies.empty()) {
@@ -117,6 +117,7 @@ class EngineRig {
 
   // ---- the clock
   BootTime now() const { return now_; }
+  void StepStoreClock(absl::Duration by) { step_ += by; }
   // Goes on by `delay`, stopping at each deadline on the way.
   void Pass(absl::Duration delay) {
     const BootTime end = now_ + delay;
@@ -237,7 +238,8 @@ class EngineRig {
   }
   // Who holds the key by the store's word; empty: nobody.
   std::string OwnerOf(const std::string& key) {
-    const StoreReply reply = table_.Apply(StoreRequest{1, InspectOp{{"default", key}}}, now_);
+    const StoreReply reply =
+        table_.Apply(StoreRequest{1, InspectOp{{"default", key}}}, now_ + step_);
     const auto& report = std::get<KeyReport>(reply.result);
     return report.holders.empty() ? "" : report.holders[0].owner;
   }
@@ -265,7 +267,7 @@ class EngineRig {
       return;
     }
     renewals_ += std::holds_alternative<RenewOp>(request.op);
-    engine_.OnStoreReply(table_.Apply(request, now_, followed), now_);
+    engine_.OnStoreReply(table_.Apply(request, now_ + step_, followed), now_);
     for (const table::LockTable::Freed& freed : table_.TakeFreed()) {
       engine_.OnStoreEvent(StoreEvent{StoreEvent::Kind::kWake, freed.name, {}, "", freed.daemon},
                            now_);
@@ -311,6 +313,7 @@ class EngineRig {
   Engine engine_;
   table::LockTable table_;
   BootTime now_ = BootTime::FromNanos(3'600'000'000'000);
+  absl::Duration step_;
   bool connected_ = false;
   bool answering_ = true;
   std::vector<StoreRequest> held_up_;
