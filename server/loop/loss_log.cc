@@ -53,7 +53,9 @@ void LossLog::Collect(BootTime now) {
     if (event.kind != engine::HistoryEvent::Kind::kLost) continue;
     ++count_;
     ++by_reason_.of(event.reason);
-    last_at_ = event.at;
+    // Some reports are deferred, so the times are not in order.
+    earliest_ = first_.empty() ? event.at : std::min(earliest_, event.at);
+    latest_ = first_.empty() ? event.at : std::max(latest_, event.at);
     if (first_.size() < kMaxSingleLines) first_.push_back(event);
   }
   if (count_ > 0) timer_.Start(std::min(kQuietPeriod, first_.front().at + kMaxBatchAge - now));
@@ -61,7 +63,7 @@ void LossLog::Collect(BootTime now) {
 
 void LossLog::Flush() {
   if (count_ > kMaxSingleLines) {
-    const absl::Duration span = absl::Ceil(last_at_ - first_.front().at, absl::Milliseconds(1));
+    const absl::Duration span = absl::Ceil(latest_ - earliest_, absl::Milliseconds(1));
     LogWarn("many locks were lost; `holdfast inspect KEY --history` has the details",
             {{"locks", absl::StrCat(count_)},
              {"within", DurationText(span)},

@@ -38,7 +38,8 @@ class LossLog {
   uint64_t count_ = 0;
   engine::LossCounts by_reason_ = {};
   std::vector<engine::HistoryEvent> first_;
-  BootTime last_at_;
+  BootTime earliest_;
+  BootTime latest_;
 };
 
 }  // namespace holdfast::server
