@@ -83,7 +83,7 @@ docs: build ## regenerate the configuration and CLI references
 test-production: ## default timers, distant stores and cut zones, in real minutes; or only CASES="sentinel"
 	@scripts/install-deps build test
 	@scripts/build dev holdfastd holdfast holdfast_python_stubs
-	@$(PYTEST) -q --numprocesses=$$(($(JOBS) / 2 + 1)) tests/production -k '$(CASES)'
+	@$(PYTEST) -q --numprocesses=$$(($(JOBS) / 4 + 1)) tests/production -k '$(CASES)'
 	@$(if $(CASES),,tests/hosts/shops/run)
 
 test-hosts: build ## the client libraries inside real frameworks and behind proxies, or only HOSTS="fastapi celery"
