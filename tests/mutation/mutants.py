@@ -225,6 +225,8 @@ REMOVED_RULES = [
         ("registry.lua", "local owes = grace > cautious and not reclaimed", "local owes = false")]),
     ("redlock-server-lists", ("redlock", "--seeds=1-3", "--steps=other-list:0:1"), [
         ("membership.cc", "if (QuorumsCanBeDisjoint(", "if (false && QuorumsCanBeDisjoint(")]),
+    ("clock-of-the-source", ("cluster", "--seeds=1", "--steps=clock-step:2:7,reshard:3:1"), [
+        ("cluster_store.cc", "to.cautious_clock().Inherit(former_clocks_, clock_.Now());", "")]),
     ("other-cluster", ("etcd", "--seeds=1,3,4"), [
         ("cluster_pin.cc", "if (id != pinned_) {", "if (false) {"),
         ("calls.cc", "cluster_id_ != 0 && ", "false && "),

@@ -18,8 +18,8 @@ class Cluster(RedisTopology):
                "restart-replica": 1, "add-replica": 1, "reshard": 6, "interrupt-migration": 6, "fix": 3, "reassign-slots": 4,
                "add-shard": 3, "remove-shard": 3}
     HAZARDS: ClassVar = {**RedisTopology.HAZARDS, "cut-zone": 6}
-    COMMANDS = ("failover", "add-replica", "reshard", "interrupt-migration", "atomic-migration", "fix", "reassign-slots", "add-shard",
-                "remove-shard")
+    MOVES = ("reshard", "interrupt-migration", "atomic-migration", "fix", "add-shard", "remove-shard")
+    COMMANDS = ("failover", "add-replica", "reassign-slots", *MOVES)
     NODE = Server
 
     def start(self, _seed, lease):
@@ -49,9 +49,14 @@ class Cluster(RedisTopology):
         view = next((server for server in self.servers if server.responds), None)
         ranges = view and view.try_call("CLUSTER", "SLOTS") or []
         owners = [server for server in self.servers if any(server.port == primary[1] for _, _, primary, *_ in ranges)]
+        if len(self.primaries()) < len(self._slots):  # after a race of epochs, two nodes can redirect a slot to each other for good
+            return False
         return sum(last - first + 1 for first, last, *_ in ranges) == SLOTS and all(
             "cluster_state:ok" in (owner.try_call("CLUSTER", "INFO") or "") and owner.is_primary()
             and owner.try_call("EVAL", "return 1", 0, timeout=0.5) for owner in owners)  # a failover can pause writes
+
+    def logs(self) -> dict[str, str]:
+        return super().logs() | {"nodes": "\n".join(f"{server}\n{server.try_call('CLUSTER', 'NODES')}" for server in self.servers)}
 
     def heal(self):
         super().heal()

@@ -30,7 +30,7 @@ class Hazards:
         self.forward_steps: list[float] = []  # of a clock; it cannot notice these either
         self.long_steps: list[float] = []  # after these, such a daemon also reaps what the others rely on
         self.lateness = 0.0  # by how much clock steps may delay an expiry
-        self.skewed_at: list[float] = []  # when a primary's clock was set behind its replicas'
+        self.skewed_at: list[float] = []  # when only one server's clock stepped
 
     def cut_zone(self, choice: int) -> str:
         """Cuts off a primary's zone, or in one variant the next zone, with half of the daemons. The next steps run meanwhile."""
@@ -115,7 +115,7 @@ class Hazards:
             self._hosts.step_clock(server.port, seconds)
         if of_all:
             self._hosts.first_shift += seconds
-        elif seconds < 0:
+        else:
             self.skewed_at.append(began)
         self.lateness += min(abs(seconds), lease + 1)
         if seconds > 0:
@@ -124,6 +124,12 @@ class Hazards:
         if seconds > 2 * lease:
             self.long_steps.append(boot_now())
         return f"by {seconds} s on {', '.join(map(str, servers))}"
+
+    def note_move(self, began: float) -> None:
+        """Slots have moved since `began`. Between servers whose clocks differ, that acts as a step."""
+        if self.skewed_at:
+            self.removals.append((began, boot_now()))
+            self.forward_steps.append(boot_now())
 
     def _primaries(self) -> list[Server]:
         return list(dict.fromkeys(self._timeline.run(4, until=self._store.primaries)))

@@ -8,7 +8,7 @@ from load import ANCHOR, DEFAULT_CLIENTS, NOT_RECLAIMED, NOT_RESUMED, TAGS, Use,
 # Beyond a grace period: two servers' clock skew, the reconnection to the store, and a busy test machine.
 PAUSE_SLACK = 6
 _CONNECTING = 0.5  # from a daemon's start to its first write
-_NOTICING = 0.5  # from a reclaim until its client has seen the result
+_NOTICING = 0.5  # from an effect in the store until the search has noted it
 
 
 def _by_key(uses):
@@ -62,11 +62,12 @@ def falling_tokens(uses):
                 break
 
 
-def readers_tokens(uses):
-    """Readers that hold a key together have one token."""
+def readers_tokens(uses, forward_steps):
+    """Readers that hold a key together have one token, unless a clock step has ended the earlier hold before its client could notice."""
     for of_key in _by_key(uses):
         for earlier, later in itertools.combinations([use for use in of_key if use.shared and not use.loss], 2):
-            if later.began < earlier.ended and earlier.token != later.token:
+            stepped = any(earlier.sent < step < later.began + _NOTICING for step in forward_steps)
+            if later.began < earlier.ended and earlier.token != later.token and not stepped:
                 yield "token", later.began, f"{later.key} was read by {_name(earlier)} together with {_name(later)}"
                 break
 

@@ -156,10 +156,15 @@ def run(topology, seed, sequence, *, sticky, only, light, lease, older):
                 _perform(step, target, timeline)
                 if target in (store, hazard):
                     store_steps.append((began, boot_now()))
+                if step.operation in Cluster.MOVES:
+                    hazard.note_move(began)
             timeline.run(links.until - boot_now())
             hazard.finish()
             timeline.drain(5)
+            began = boot_now()
             store.heal()
+            if operations.intersection(Cluster.MOVES):  # healing completes them
+                hazard.note_move(began)
             result.recovered = bool(timeline.run(20, until=store.is_available))
             if result.recovered:
                 _await_grants(load, timeline, 2 * max_lease + hazard.lateness + judge.PAUSE_SLACK)
@@ -185,7 +190,7 @@ def run(topology, seed, sequence, *, sticky, only, light, lease, older):
     if not store.wiped_at:
         result.faults += judge.falling_tokens(load.uses)
     if not store.wiped_at and not isinstance(store, Redlock):  # where a reader in doubt gets a greater one
-        result.faults += judge.readers_tokens(load.uses)
+        result.faults += judge.readers_tokens(load.uses, hazard.forward_steps)
     result.faults = [(kind, moment - timeline.began, text) for kind, moment, text in result.faults]
     result.events = [(moment - timeline.began, text) for moment, text in timeline.log]
     result.grants, result.losses = len(load.uses), sum(bool(use.loss) for use in load.uses)

@@ -37,6 +37,19 @@ TEST_F(CautiousClockTest, ABackwardStepCountsAtOnceAndAfterItsCorrection) {
   EXPECT_NEAR(OffsetAt(63'000), 10'000, 5);
 }
 
+TEST_F(CautiousClockTest, DataFromAServerThatIsBehindCountsAsAStep) {
+  CautiousClock behind(absl::Seconds(60));
+  behind.Observe(1000 + 20'000, At(1000), At(1001));
+  CautiousClock in_between(absl::Seconds(60));
+  in_between.Inherit(behind, At(2000));
+  clock_.Inherit(in_between, At(3000));
+  Observe(4000, 50'000);
+  EXPECT_NEAR(OffsetAt(62'990), 20'000, 5);
+  EXPECT_NEAR(OffsetAt(63'010), 50'000, 5);
+  clock_.Inherit(in_between, At(64'000));
+  EXPECT_NEAR(OffsetAt(64'000), 50'000, 5);
+}
+
 TEST_F(CautiousClockTest, ASlowResponseIsNoStep) {
   Observe(1000, 50'000, /*delay_ms=*/3000);
   Observe(5000, 50'000);

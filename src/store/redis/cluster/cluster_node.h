@@ -61,6 +61,7 @@ class ClusterNode final : public NodeState,
   Connection& connection() { return connection_; }
   Subscriber& subscriber() { return node_.subscriber(); }
   BootTime confirmed() { return node_.server_clock().confirmed(); }
+  CautiousClock& cautious_clock() { return node_.server_clock().cautious_clock(); }
   bool has_older_daemons() { return node_.encoder().mixed(); }
   WatchFeed& feed() { return node_.feed(); }
   // Whether any daemon watches, according to this server.

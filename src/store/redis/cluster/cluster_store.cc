@@ -136,8 +136,12 @@ void ClusterStore::OnElsewhere(int slot, const RedisAddress& address) {
 void ClusterStore::Settle(int slot) {
   ClusterTopology::Route& route = topology_.route(slot);
   NodeState* const from = std::exchange(route.now, route.next);
-  if (route.now == nullptr || route.now == from) return;
+  if (route.now == from) return;
+  if (from != nullptr)
+    former_clocks_.Inherit(ClusterNode::Of(*from).cautious_clock(), clock_.Now());
+  if (route.now == nullptr) return;
   ClusterNode& to = ClusterNode::Of(*route.now);
+  to.cautious_clock().Inherit(former_clocks_, clock_.Now());
   slots_moved_ = true;
   recovery_.OnSlotMoved(slot, from, to, clock_.Now());
   subscriptions_.OnMoved(slot, static_cast<ClusterNode*>(from), to);

@@ -113,6 +113,8 @@ class ClusterStore final : public Store {
   Record layout_state_ = Record::kUnread;
   bool up_ = false;
   bool watched_ = false;
+  // Of the servers that slots have left. A slot may have no known server for a moment.
+  CautiousClock former_clocks_{options_.max_lease};
   bool slots_moved_ = false;  // since the last Flush()
   std::string why_down_;
   std::vector<StoreRequest> queue_;

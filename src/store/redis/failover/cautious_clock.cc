@@ -23,19 +23,31 @@ void CautiousClock::Observe(int64_t server_ms, BootTime sent, BootTime received)
                     std::min(known.highest_ns, seen.highest_ns)};
   current_ = both.lowest_ns <= both.highest_ns ? both : seen;
   while (!earlier_.empty() && earlier_.front().counts_until <= received) earlier_.pop_front();
-  if (seen.lowest_ns <= known.highest_ns) return;
+  if (seen.lowest_ns > known.highest_ns) Remember(known.lowest_ns, received);
+}
 
-  while (!earlier_.empty() && earlier_.back().offset_ns >= known.lowest_ns) earlier_.pop_back();
-  if (earlier_.size() < kMaxEarlierOffsets) earlier_.push_back({known.lowest_ns, {}});
-  earlier_.back().counts_until = received + max_lease_;
+void CautiousClock::Inherit(const CautiousClock& other, BootTime now) {
+  while (!earlier_.empty() && earlier_.front().counts_until <= now) earlier_.pop_front();
+  if (const int64_t offset_ns = other.OffsetAt(now); offset_ns != INT64_MAX) {
+    Remember(offset_ns, now);
+  }
 }
 
 std::optional<int64_t> CautiousClock::At(BootTime now) const {
   if (!current_.has_value()) return std::nullopt;
-  int64_t offset_ns = current_->lowest_ns;
+  return (now.nanos() + OffsetAt(now)) / kNanosPerMilli + kAllowanceMillis;
+}
+
+void CautiousClock::Remember(int64_t offset_ns, BootTime now) {
+  while (!earlier_.empty() && earlier_.back().offset_ns >= offset_ns) earlier_.pop_back();
+  if (earlier_.size() < kMaxEarlierOffsets) earlier_.push_back({offset_ns, {}});
+  earlier_.back().counts_until = now + max_lease_;
+}
+
+int64_t CautiousClock::OffsetAt(BootTime now) const {
+  const int64_t offset_ns = current_.has_value() ? current_->lowest_ns : INT64_MAX;
   const auto counts = std::ranges::upper_bound(earlier_, now, {}, &Earlier::counts_until);
-  if (counts != earlier_.end()) offset_ns = std::min(offset_ns, counts->offset_ns);
-  return (now.nanos() + offset_ns) / kNanosPerMilli + kAllowanceMillis;
+  return counts == earlier_.end() ? offset_ns : std::min(offset_ns, counts->offset_ns);
 }
 
 }  // namespace holdfast::redis

@@ -24,6 +24,9 @@ class CautiousClock {
   // The server read `server_ms` (ms since 1970) between `sent` and `received`. It may be another
   // server than before, because a replica inherits its primary's deadlines.
   void Observe(int64_t server_ms, BootTime sent, BootTime received);
+  // Data has come from the server of `other`, with deadlines by that clock. If this one is ahead,
+  // the difference counts as a step.
+  void Inherit(const CautiousClock& other, BootTime now);
   // In ms since 1970; nullopt before the first observation.
   std::optional<int64_t> At(BootTime now) const;
 
@@ -37,6 +40,10 @@ class CautiousClock {
     int64_t offset_ns;
     BootTime counts_until;
   };
+
+  void Remember(int64_t offset_ns, BootTime now);
+  // The smallest offset that counts; INT64_MAX if there is none.
+  int64_t OffsetAt(BootTime now) const;
 
   const absl::Duration max_lease_;
   std::optional<Bounds> current_;

@@ -31,6 +31,7 @@ class ServerClock {
   int64_t Cautious() const {
     return cautious_.At(std::min(clock_.Now(), confirmed_)).value_or(INT64_MAX);
   }
+  CautiousClock& cautious_clock() { return cautious_; }
   // When the server was last known to be the only primary. Infinite: that is not in question.
   BootTime confirmed() const { return confirmed_; }
   void set_confirmed(BootTime confirmed) { confirmed_ = confirmed; }
