@@ -81,7 +81,8 @@ bool IsKeptBack(const v1::ForceReleaseResponse& answer) {
 }
 
 // What became of the holders, and what to do next.
-std::string TextOf(const std::string& key, const v1::ForceReleaseResponse& answer) {
+std::string TextOf(const ForceReleaseOptions& options, const v1::ForceReleaseResponse& answer) {
+  const std::string& key = options.key;
   std::string text;
   for (const v1::Holder& holder : answer.holders()) {
     absl::StrAppend(&text, "  ", Describe(holder), "\n");
@@ -102,7 +103,9 @@ std::string TextOf(const std::string& key, const v1::ForceReleaseResponse& answe
         Text(answer.free_within()), "; use --immediate to free it now\n");
   }
   if (answer.ended() == 0) {
-    return absl::StrCat(key, " has no matching holder\n");
+    const bool frees = options.immediate && options.hold_id.empty();
+    return absl::StrCat(key, " has no matching holder",
+                        frees ? "; any minimum hold or release delay has been ended\n" : "\n");
   }
   absl::StrAppend(&text, "The key will be free once the holder stops");
   if (answer.has_free_within()) {
@@ -209,7 +212,7 @@ int Execute(const GlobalOptions& global, const ForceReleaseOptions& options) {
                  {"holders", json::array()}};
   if (answer->has_free_within()) object["free_within_ms"] = WholeMillis(answer->free_within());
   for (const v1::Holder& holder : answer->holders()) object["holders"].push_back(ToJson(holder));
-  report.Answer(object, TextOf(options.key, *answer));
+  report.Answer(object, TextOf(options, *answer));
   const bool stays = answer->ended() == 0 && answer->holders_size() > 0;
   return stays || IsKeptBack(*answer) ? kExitConflict : kExitOk;
 }

@@ -159,8 +159,8 @@ void DefineHold(CLI::App* app, HoldOptions* to) {
       "With --state-file, the lock lasts until `holdfast release`. Nothing stops your work if it\n"
       "is lost, so run `holdfast check` before each critical step.\n"
       "\n"
-      "With --fd, it lasts as that of `flock 9` does: until the script, and the commands that it\n"
-      "has started, have ended or closed the descriptor. They are stopped if it is lost.\n"
+      "With --fd, it lasts until the script, and the commands that it has started, have ended or\n"
+      "closed the descriptor. They are stopped if it is lost.\n"
       "Example: exec 9>/dev/null; holdfast hold deploy --fd=9 || exit");
 }
 

@@ -177,6 +177,9 @@ void DefineForceRelease(CLI::App* app, ForceReleaseOptions* to) {
                 "do not wait for the holder to stop; it may overlap with the next holder");
   define.Note([to](std::string text) { to->note = std::move(text); },
               "reason to record in the daemon's audit log and the key's history");
+  app->footer(
+      "Exits with 124 if only --immediate can free the key: during a minimum hold or release\n"
+      "delay, or if another lock library holds it.");
 }
 
 // The names of all commands.

@@ -72,5 +72,6 @@ def test_force_release_says_how_to_free_what_is_kept_back(daemon, client):
     assert holdfast(daemon.address, "run", "kept", "--at-least=1h", "--", "true").returncode == 0
     gently = holdfast(daemon.address, "force-release", "kept")
     assert gently.returncode == 124 and "--immediate" in gently.stdout
-    assert holdfast(daemon.address, "force-release", "kept", "--immediate").returncode == 0
+    at_once = holdfast(daemon.address, "force-release", "kept", "--immediate")
+    assert at_once.returncode == 0 and "minimum hold or release delay has been ended" in at_once.stdout
     assert client.inspect("kept").free
