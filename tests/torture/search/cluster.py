@@ -8,7 +8,7 @@ import redis
 from load import TAGS
 
 from framework.redis_cluster import SLOTS, RedisCluster
-from framework.waiting import until
+from framework.waiting import boot_now, until
 from schedule import NotApplicable, pick
 from servers import RedisTopology, Server
 
@@ -29,6 +29,8 @@ class Cluster(RedisTopology):
                                      "--cluster-replica-validity-factor", 0, node=self.NODE, zones=self.hosts)
         self.servers, self._ids, self._gone = list(self._cluster.nodes.values()), self._cluster.ids, []
         self._slots = [self.servers[0].call("CLUSTER", "KEYSLOT", tag) for tag in TAGS]
+        self._interruptions: list[tuple[int, float, bool]] = []  # of migrations: the slot, when, and whether one side then restarted
+        self.moved_tags: set[str] = set()
         self.timeline.run(lease + 1 - self.servers[-1].uptime())  # cheaper than polling
         until(lambda: self.servers[-1].uptime() > lease, lease + 30, "the nodes are too old for a grace period")
         until(lambda: all(server.call("CLUSTER", "NODES").count("slave") == 3 for server in self.servers), 30, "all know all")
@@ -60,13 +62,18 @@ class Cluster(RedisTopology):
 
     def heal(self):
         super().heal()
-        for _ in range(3):
+        for attempt in range(4):
+            self.timeline.run(attempt)  # after a cut, redis-cli fixes nothing until the nodes agree again
             self.timeline.run(5, until=self.is_available)
             if self.is_available() and not self._has_open():
                 break
             self._forget([])  # a stalled server misses a FORGET, and redis-cli fixes nothing while a primary is unreachable
             with suppress(NotApplicable):
                 self.timeline.note(f"fix {self.fix(0)}")
+
+    def splits_of(self, tag: str, steps: list[tuple[float, float]]) -> list[tuple[float, float]]:
+        return [(first, last) for first, last in steps for slot, moment, restarted in self._interruptions
+                if TAGS[self._slots.index(slot)] == tag and moment < (last if restarted else first)]
 
     def failover(self, choice):
         primary = pick(self.primaries(), choice)
@@ -93,6 +100,7 @@ class Cluster(RedisTopology):
         self._open(slot, source, target)
         keys = source.call("CLUSTER", "GETKEYSINSLOT", slot, 1000)
         self._migrate(source, target, [key for key in keys if ("#state" in key) == (choice % 2 == 0) or "mutex" in key])
+        self._interruptions.append((slot, boot_now(), choice >= 6))
         text = f"slot {slot} from {source} to {target}"
         if choice in (4, 5):
             self.timeline.run(self._lease + 2)
@@ -193,7 +201,11 @@ class Cluster(RedisTopology):
         self._require_closed(slot)
         return slot, source, pick([server for server in self.servers if server is not source and self._ranges_of(server)], choice // 3)
 
+    def _note_move(self, slot: int) -> None:
+        self.moved_tags.update(tag for tag, its_slot in zip(TAGS, self._slots, strict=True) if its_slot == slot)
+
     def _open(self, slot, source, target):
+        self._note_move(slot)
         target.call("CLUSTER", "SETSLOT", slot, "IMPORTING", self._ids[source.port])
         source.call("CLUSTER", "SETSLOT", slot, "MIGRATING", self._ids[target.port])
 
@@ -221,6 +233,7 @@ class ValkeyCluster(Cluster):
 
     def atomic_migration(self, choice):
         slot, source, target = self._plan_move(choice)
+        self._note_move(slot)
         try:
             source.call("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", slot, slot, "NODE", self._ids[target.port])
         except redis.ResponseError as error:

@@ -2,6 +2,7 @@
 """What happens to a Redis that was not prepared for locks: cut zones, eviction, deletion and clock steps."""
 import random
 import threading
+from collections import defaultdict
 from contextlib import suppress
 
 import redis
@@ -31,6 +32,7 @@ class Hazards:
         self.long_steps: list[float] = []  # after these, such a daemon also reaps what the others rely on
         self.lateness = 0.0  # by how much clock steps may delay an expiry
         self.skewed_at: list[float] = []  # when only one server's clock stepped
+        self.moves: dict[str, list[tuple[float, float]]] = defaultdict(list)  # by tag, those that act as a forward step
 
     def cut_zone(self, choice: int) -> str:
         """Cuts off a primary's zone, or in one variant the next zone, with half of the daemons. The next steps run meanwhile."""
@@ -125,11 +127,10 @@ class Hazards:
             self.long_steps.append(boot_now())
         return f"by {seconds} s on {', '.join(map(str, servers))}"
 
-    def note_move(self, began: float) -> None:
-        """Slots have moved since `began`. Between servers whose clocks differ, that acts as a step."""
-        if self.skewed_at:
-            self.removals.append((began, boot_now()))
-            self.forward_steps.append(boot_now())
+    def note_move(self, began: float, tags: set[str]) -> None:
+        """These tags' slots may have moved since `began`. Between servers whose clocks differ, that acts as a step."""
+        for tag in tags if self.skewed_at else ():
+            self.moves[tag].append((began, boot_now()))
 
     def _primaries(self) -> list[Server]:
         return list(dict.fromkeys(self._timeline.run(4, until=self._store.primaries)))

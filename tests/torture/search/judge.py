@@ -25,7 +25,7 @@ def _name(use):
 def _missed_a_wipe(use, earlier, wiped_at):
     """Only a daemon that reached the store before it was wiped, or before its clock stepped, can notice that."""
     starts = [moment for moment in use.daemon.started_at if moment < use.began]
-    return any(earlier.began < wipe < max(starts, default=use.began) + _CONNECTING for wipe in wiped_at if wipe < use.began)
+    return any(earlier.sent < wipe < max(starts, default=use.began) + _CONNECTING for wipe in wiped_at if wipe < use.began)
 
 
 def _granted_twice(uses, wiped_at):
@@ -46,7 +46,8 @@ def overlaps(uses, wiped_at, forward_steps, long_steps, starts):
             others = [other for other in of_key[:number] if other.ended > use.began and not (use.shared and other.shared)]
             others = [other for other in others if not (_missed_a_wipe(use, other, wiped_at) or _may_be_reaped(other, use, long_steps, starts))]
             # A daemon that missed a clock step removes all of a key's expired holds with one grant, so the others find their places free.
-            others = [other for other in others if not any(_missed_a_wipe(grant, other, forward_steps) for grant in of_key[:number])]
+            asked = [grant for grant in of_key if grant.sent < use.began]
+            others = [other for other in others if not any(_missed_a_wipe(grant, other, forward_steps) for grant in asked)]
             if len(others) >= max(use.permits, 1):
                 length = min(other.ended for other in others) - use.began
                 text = f"{use.key} was granted to {_name(use)} while {' and '.join(map(_name, others))} relied on it for {length:.1f} s"
@@ -92,11 +93,11 @@ def _met_a_vanished_record(use: Use, uses: list[Use], lease: float, removals: li
             or any(0 <= use.lost_at - sent - lease < _NOTICING for sent in asked))
 
 
-def false_losses(uses, lease, outages, fleet_faults, store_steps, slow, returns, wiped_at, removals, skewed_at, has_ledger):
+def false_losses(uses, lease, outages, fleet_faults, store_steps, slow, returns, wiped_at, removals, skewed_at, has_ledger, splits):
     """A lock may expire when its store or a daemon was away for part of its last lease. It must not be taken early, unless
     a session with a reconnect grace moved between a loss of data and the reclaim, or a stalled primary `returns`
     with grants of its own. A resume can also miss the one renewal that a failover has lost. A holder loses a lock whose
-    record has vanished in one of the `removals`.
+    record has vanished in one of the `removals`. In the `splits` of a slot, only readers and permits do.
 
     A store that is `slow`, within a fifth of the lease, excuses only what needs several round trips: a contended key, a move,
     or the recovery from another fault."""
@@ -105,7 +106,8 @@ def false_losses(uses, lease, outages, fleet_faults, store_steps, slow, returns,
         since = use.lost_at - lease - 1
         if any(use.sent < last and first < use.lost_at and since < last for first, last in removals):
             continue
-        if has_ledger and _time_within(outages + store_steps, since, use.lost_at) and _met_a_vanished_record(use, uses, lease, removals, skewed_at):
+        recovering = has_ledger and _time_within(outages + store_steps, since, use.lost_at)
+        if recovering and _met_a_vanished_record(use, uses, lease, removals + splits, skewed_at):
             continue
         # TAKEN_OVER: the stalled primary granted a late copy of the holder's own request.
         if use.loss in ("STORE_LOST_IT", "TAKEN_OVER", NOT_RECLAIMED) and any(since < moment < use.lost_at for moment in returns):

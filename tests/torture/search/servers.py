@@ -103,6 +103,10 @@ class RedisTopology:
         for server in self.servers:
             server.kill()
 
+    def splits_of(self, _tag: str, _steps: list[tuple[float, float]]) -> list[tuple[float, float]]:
+        """The steps that may have removed the tag's records but not its ledger: those that met a half-migrated slot."""
+        return []
+
     def logs(self):
         return {str(server): server.program.out.text() for server in self.servers if server.program}
 

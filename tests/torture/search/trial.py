@@ -157,14 +157,14 @@ def run(topology, seed, sequence, *, sticky, only, light, lease, older):
                 if target in (store, hazard):
                     store_steps.append((began, boot_now()))
                 if step.operation in Cluster.MOVES:
-                    hazard.note_move(began)
+                    hazard.note_move(began, store.moved_tags)
             timeline.run(links.until - boot_now())
             hazard.finish()
             timeline.drain(5)
             began = boot_now()
             store.heal()
             if operations.intersection(Cluster.MOVES):  # healing completes them
-                hazard.note_move(began)
+                hazard.note_move(began, store.moved_tags)
             result.recovered = bool(timeline.run(20, until=store.is_available))
             if result.recovered:
                 _await_grants(load, timeline, 2 * max_lease + hazard.lateness + judge.PAUSE_SLACK)
@@ -177,20 +177,25 @@ def run(topology, seed, sequence, *, sticky, only, light, lease, older):
 
     fleet_faults = [fault for member in fleet.members for fault in member.faults]
     away = outages.spans + links.outages + hazard.cuts
-    unnoticed = [*store.wiped_at, *hazard.traceless, *hazard.forward_steps]
     returns = [*getattr(store, "returns", ()), *(healed for _, healed in hazard.cuts)]
     disturbances = [*(moment for moment, _ in timeline.log), *(last for _, last in away)]
-    for member in fleet.members:  # a daemon that starts in an outage first sees the store afterwards
-        member.started_at = [max([start, *(last for first, last in links.outages if first < start)]) for start in member.started_at]
+    for member in fleet.members:  # a daemon that starts in an outage, or on a slow link, first sees the store afterwards
+        member.started_at = [max([start, *(last for first, last in links.outages + links.slow if first < start)]) for start in member.started_at]
     starts = [moment for member in fleet.members for moment in member.started_at]
-    result.faults += [*judge.overlaps(load.uses, unnoticed, hazard.forward_steps, hazard.long_steps, starts),
-                      *judge.false_losses(load.uses, lease, away, fleet_faults, store_steps + hazard.cuts, links.slow, returns,
-                                          unnoticed, hazard.removals, hazard.skewed_at, isinstance(store, RedisTopology)),
-                      *judge.long_pauses(load.uses, end, max_lease + hazard.lateness, disturbances), *judge.revivals(load.revived)]
+    has_ledger = isinstance(store, RedisTopology)
+    for tag in (*TAGS, ""):
+        uses = [use for use in load.uses if tag_of(use.key) == tag]
+        forward_steps = [*hazard.forward_steps, *(last for _, last in hazard.moves[tag])]
+        unnoticed = [*store.wiped_at, *hazard.traceless, *forward_steps]
+        result.faults += judge.overlaps(uses, unnoticed, forward_steps, hazard.long_steps, starts)
+        result.faults += judge.false_losses(uses, lease, away, fleet_faults, store_steps + hazard.cuts, links.slow, returns, unnoticed,
+                                            hazard.removals + hazard.moves[tag], hazard.skewed_at, has_ledger,
+                                            store.splits_of(tag, store_steps) if has_ledger else [])
+        if not store.wiped_at and not isinstance(store, Redlock):  # where a reader in doubt gets a greater one
+            result.faults += judge.readers_tokens(uses, forward_steps)
+    result.faults += [*judge.long_pauses(load.uses, end, max_lease + hazard.lateness, disturbances), *judge.revivals(load.revived)]
     if not store.wiped_at:
         result.faults += judge.falling_tokens(load.uses)
-    if not store.wiped_at and not isinstance(store, Redlock):  # where a reader in doubt gets a greater one
-        result.faults += judge.readers_tokens(load.uses, hazard.forward_steps)
     result.faults = [(kind, moment - timeline.began, text) for kind, moment, text in result.faults]
     result.events = [(moment - timeline.began, text) for moment, text in timeline.log]
     result.grants, result.losses = len(load.uses), sum(bool(use.loss) for use in load.uses)
