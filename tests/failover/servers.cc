@@ -29,7 +29,7 @@ Servers::Servers(World* world, Topology topology, size_t replicas)
     server.shard = i % shards;
     if (i < shards) primaries_.push_back(&server);
     Restart(server, {});
-    server.started = world_.Now() - absl::Hours(1);
+    server.started_micros = world_.UnixMicros() - absl::ToInt64Microseconds(absl::Hours(1));
   }
   if (topology != Topology::kSentinel) return;
   std::vector<std::string> hosts;
@@ -88,7 +88,7 @@ void Servers::Restart(Server& server, Keyspace data) {
   fresh.data = std::move(data);
   fresh.run_id = NewId();
   fresh.repl_id = NewId();
-  fresh.started = world_.Now();
+  fresh.started_micros = world_.UnixMicros();
   server = std::move(fresh);
   Follow(server);
   for (Server& other : servers_) {
@@ -358,10 +358,10 @@ Value Servers::Redirect(Server& server, bool asking, const Args& keys) {
 std::string Servers::Info(Server& server, const std::string& section) {
   if (section == "stats") return absl::StrCat("evicted_keys:", server.evicted_keys, "\r\n");
   if (section == "server") {
-    return absl::StrCat(
-        "redis_version:7.0.15\r\nredis_mode:",
-        topology_ == Topology::kCluster ? "cluster" : "standalone", "\r\nrun_id:", server.run_id,
-        "\r\nuptime_in_seconds:", absl::ToInt64Seconds(world_.Now() - server.started), "\r\n");
+    return absl::StrCat("redis_version:7.0.15\r\nredis_mode:",
+                        topology_ == Topology::kCluster ? "cluster" : "standalone",
+                        "\r\nrun_id:", server.run_id, "\r\nuptime_in_seconds:",
+                        (world_.UnixMicros() - server.started_micros) / 1'000'000, "\r\n");
   }
   std::string text;
   if (section == "commandstats") {

@@ -40,7 +40,7 @@ struct Server {
   // The process.
   bool running = true;
   std::string run_id;
-  BootTime started;
+  int64_t started_micros = 0;  // by the wall clock, so a step changes the uptime
   BootTime stalled_until;
   std::map<int64_t, Client> clients;  // by id
   int64_t last_client_id = 0;

@@ -227,6 +227,8 @@ REMOVED_RULES = [
         ("membership.cc", "if (QuorumsCanBeDisjoint(", "if (false && QuorumsCanBeDisjoint(")]),
     ("clock-of-the-source", ("cluster", "--seeds=1", "--steps=clock-step:2:7,reshard:3:1"), [
         ("cluster_store.cc", "to.cautious_clock().Inherit(former_clocks_, clock_.Now());", "")]),
+    ("uptime-with-a-step", ("cluster", "--seeds=141", "--steps=interrupt-migration:7:1,clock-step:11:0.5,fix:0:3"), [
+        ("node_state.cc", "if (losses != losses_) intact_for -=", "if (false) intact_for -=")]),
     ("other-cluster", ("etcd", "--seeds=1,3,4"), [
         ("cluster_pin.cc", "if (id != pinned_) {", "if (false) {"),
         ("calls.cc", "cluster_id_ != 0 && ", "false && "),

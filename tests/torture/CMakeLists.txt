@@ -23,6 +23,7 @@ holdfast_sequence(two_failovers address 3 crash:0:0.5,crash:0:2 EXTENDED)
 holdfast_sequence(breaks_in_failover sentinel 1 connections-break:1:0,crash:0:0.2,daemon-crashes:0:0.2,daemon-crashes:1:2 EXTENDED)
 holdfast_sequence(slots_reassigned cluster 2 reshard:1:0.5,reassign-slots:3:1 EXTENDED)
 holdfast_sequence(clocks_differ cluster 1 clock-step:2:7,reshard:3:1 EXTENDED)
+holdfast_sequence(restart_before_step cluster 141 interrupt-migration:7:1,clock-step:11:0.5,fix:0:3 EXTENDED)
 holdfast_sequence(slow_failover sentinel 1 slow-store:1:1,crash:0:1 EXTENDED)
 holdfast_sequence(member_restarts zookeeper 1 kill:0:0.5,daemon-drains:0:1 EXTENDED)
 # Only this search catches the mutants of these rules, so `make test` has a sequence for each.

@@ -199,7 +199,11 @@ void NodeMonitor::OnRecord(const redisReply& reply, const Then& then) {
   const bool slot_gone = ReadSlotTrouble(TextOf(&reply)).kind != SlotTrouble::Kind::kNone;
   if (HasCells(reply, met_row::kShape)) {
     record_read_at_ = clock_.Now();
+    const int64_t server_ms = reply.element[met_row::kNow]->integer;
+    const int64_t cautious_ms =
+        node_.server_clock().cautious_clock().At(*record_read_at_).value_or(server_ms);
     state_.history.OnRecord(absl::Milliseconds(reply.element[met_row::kIntactFor]->integer),
+                            absl::Milliseconds(std::max<int64_t>(server_ms - cautious_ms, 0)),
                             std::string(TextOf(reply.element[met_row::kLosses])),
                             reply.element[met_row::kUnregistered]->integer != 0, *record_read_at_);
     max_lease_ = absl::Milliseconds(reply.element[met_row::kMaxLease]->integer);

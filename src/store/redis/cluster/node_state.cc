@@ -26,8 +26,10 @@ void NodeHistory::OnHandshake(const ServerInfo& server, BootTime now) {
   intact_since_ = now;
 }
 
-void NodeHistory::OnRecord(absl::Duration intact_for, std::string losses, bool unregistered,
-                           BootTime now) {
+void NodeHistory::OnRecord(absl::Duration intact_for, absl::Duration clock_step, std::string losses,
+                           bool unregistered, BootTime now) {
+  // A loss that is already known has its time, by this machine's clock.
+  if (losses != losses_) intact_for -= std::min(intact_for, clock_step);
   const BootTime since = now - intact_for;
   if (!losses_.empty() && losses != losses_) ++versions_;
   // Only an incarnation's first record can move the time back.

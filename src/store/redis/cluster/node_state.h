@@ -30,8 +30,10 @@ class NodeHistory {
   // having lost data just now.
   void OnHandshake(const ServerInfo& server, BootTime now);
   // The result of meet.lua. `unregistered`: a daemon of an older release may be running, which does
-  // not enter itself in the shards' registries (shard.h).
-  void OnRecord(absl::Duration intact_for, std::string losses, bool unregistered, BootTime now);
+  // not enter itself in the shards' registries (shard.h). `clock_step`: how far the server's clock
+  // has stepped forward lately, which `intact_for` may include.
+  void OnRecord(absl::Duration intact_for, absl::Duration clock_step, std::string losses,
+                bool unregistered, BootTime now);
   // hidden_loss.lua, the check for a server that hides its ids, could not run. That counts as a
   // loss.
   void OnUnverified(BootTime now) { intact_since_ = unverified_at_ = now; }
