@@ -56,6 +56,7 @@ class Scenario {
   void Crash();
   void CrashTwice();
   void Failover();
+  void RestartSuccessor();
   void Failback();
   void CutZone();
   void CutOffNewDaemon();
@@ -155,6 +156,7 @@ void Scenario::InjectFault() {
       {"crash", 10, &Scenario::Crash},
       {"second failover", 6, &Scenario::CrashTwice},
       {"failover", 5, &Scenario::Failover},
+      {"successor restart", 8 * cluster_only, &Scenario::RestartSuccessor},
       {"failback", 6, &Scenario::Failback},
       {"cut zone", has_sentinels_ ? 16U : 0U, &Scenario::CutZone},
       {"restart", 3, &Scenario::Restart},
@@ -269,6 +271,18 @@ void Scenario::Failover() {
     world_.Run(unreplicated);
   }
   PromoteAny(shard);
+}
+
+// Before any daemon has connected to it. The restart removes the traces of its promotion.
+void Scenario::RestartSuccessor() {
+  const size_t shard = AnyShard();
+  const absl::Duration unreplicated = world_.Millis(1000, 3000);
+  LagAll(shard, unreplicated + absl::Milliseconds(1));
+  world_.Run(unreplicated);
+  PromoteAny(shard);
+  Server& successor = servers_.PrimaryOf(shard);
+  servers_.Kill(successor);
+  servers_.Restart(successor, successor.data);
 }
 
 // To the former primary, often before it was made a replica. A cluster promotes only replicas.

@@ -93,6 +93,7 @@ void ClusterStore::OnMap(const SlotMap& map) {
   }
   const BootTime now = clock_.Now();
   recovery_.BeginMap(now);
+  for (const NodePlace& replica : map.replicas) replica_ids_.insert(replica.id);
   for (const SlotMap::Range& range : map.ranges) AddNode(range.primary);
   std::vector<NodeState*> primaries = topology_.AssignSlots(map);
   for (int slot = 0; slot < kHashSlots; ++slot) {
@@ -114,6 +115,7 @@ void ClusterStore::AddNode(const NodePlace& place) {
   url.node = place.id;
   auto node = std::make_shared<ClusterNode>(options_, place, url, loop_, this);
   node->joined = known_ids_.insert(place.id).second && up_;
+  node->was_replica = replica_ids_.contains(place.id);
   // Only a file named in the URL can fail here, and it did so before.
   if (absl::Status status = node->Start(); !status.ok()) why_down_ = status.ToString();
   topology_.nodes.emplace(key, std::move(node));

@@ -109,6 +109,7 @@ class ClusterStore final : public Store {
   UvTimer retry_timer_;  // causes a loop iteration, which ends with Flush()
 
   absl::flat_hash_set<std::string> known_ids_;  // of servers: one may come back at another address
+  absl::flat_hash_set<std::string> replica_ids_;  // of servers that a map has listed as replicas
   enum class Record { kUnread, kReading, kRead };
   Record layout_state_ = Record::kUnread;
   bool up_ = false;
