@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """The daemons, and the operations on them."""
 import math
+import re
 import signal
 import threading
+import time
+from datetime import datetime
 
 from framework.daemon import BIN, Daemon
 from framework.relay import Relay
@@ -24,6 +27,14 @@ class Member:
         self.busy = False
         self.url = None  # of its store, if that is not the first one
         self.faults = []  # [from, until, kind]
+
+    def first_contacts(self) -> list[float]:
+        """When each of its lives first reached the store, by its log. One that never did counts from its start."""
+        def contact(life: Daemon, start: float) -> float:
+            logged = re.search(r"^(\S+) info +the store is reachable", life.log.text(), re.MULTILINE)
+            return boot_now() - (time.time() - datetime.fromisoformat(logged[1]).timestamp()) if logged else start
+
+        return [contact(life, start) for life, start in zip(self.lives, self.started_at, strict=True)]
 
 
 class Fleet:

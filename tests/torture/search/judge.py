@@ -7,7 +7,7 @@ from load import ANCHOR, DEFAULT_CLIENTS, NOT_RECLAIMED, NOT_RESUMED, TAGS, Use,
 
 # Beyond a grace period: two servers' clock skew, the reconnection to the store, and a busy test machine.
 PAUSE_SLACK = 6
-_CONNECTING = 0.5  # from a daemon's start to its first write
+_CONNECTING = 0.5  # from a daemon's first contact with the store to its first write
 _NOTICING = 0.5  # from an effect in the store until the search has noted it
 
 

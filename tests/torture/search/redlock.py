@@ -5,10 +5,12 @@ from typing import ClassVar
 from fleet import Fleet
 
 from framework.redis_server import store_url
+from framework.waiting import boot_now
 from schedule import NotApplicable, Timeline, pick
 from servers import RedisTopology, Server
 
 _SPARES = 3
+_RECONNECTING = 0.5  # after a stall, which the daemons may have answered with a new connection
 
 
 class Redlock(RedisTopology):
@@ -21,6 +23,8 @@ class Redlock(RedisTopology):
         self._listed: list[Server] = []
         self._spares: list[Server] = []
         self._lease = 0.0
+        self._reconnected_at: dict[Server, float] = {}
+        self._awaited: list[Server] = []
 
     @property
     def url(self) -> str:
@@ -38,7 +42,19 @@ class Redlock(RedisTopology):
         return ()
 
     def is_available(self) -> bool:
-        return 2 * sum(server.try_call("PING") == "PONG" for server in self._listed) > len(self._listed)
+        """A request that is sent without a quorum waits for a stalled server, even if another one returns meanwhile."""
+        now = boot_now()
+        usable = [server for server in self._listed if now > self._reconnected_at.get(server, 0) and server.try_call("PING") == "PONG"]
+        if 2 * len(usable) <= len(self._listed):
+            self._awaited = [server for server in self._listed if server.stalled]
+            return False
+        self._awaited = [server for server in self._awaited if server.stalled]
+        return not self._awaited
+
+    def _resume(self, server: Server) -> None:
+        if server.stalled:
+            self._reconnected_at[server] = boot_now() + _RECONNECTING
+        super()._resume(server)
 
     def kill(self, choice: int) -> str:
         """The server returns after 2 s, or when the sequence ends."""

@@ -179,8 +179,8 @@ def run(topology, seed, sequence, *, sticky, only, light, lease, older):
     away = outages.spans + links.outages + hazard.cuts
     returns = [*getattr(store, "returns", ()), *(healed for _, healed in hazard.cuts)]
     disturbances = [*(moment for moment, _ in timeline.log), *(last for _, last in away)]
-    for member in fleet.members:  # a daemon that starts in an outage, or on a slow link, first sees the store afterwards
-        member.started_at = [max([start, *(last for first, last in links.outages + links.slow if first < start)]) for start in member.started_at]
+    for member in fleet.members:
+        member.started_at = member.first_contacts()
     starts = [moment for member in fleet.members for moment in member.started_at]
     has_ledger = isinstance(store, RedisTopology)
     for tag in (*TAGS, ""):
