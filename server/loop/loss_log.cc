@@ -18,13 +18,19 @@ constexpr size_t kMaxSingleLines = 5;
 constexpr absl::Duration kQuietPeriod = absl::Seconds(1);
 constexpr absl::Duration kMaxBatchAge = absl::Seconds(30);
 
+// Empty for a hold that a resume found missing, because this daemon never served it.
+std::string AgeText(const engine::HistoryEvent& loss) {
+  if (loss.granted.is_infinite()) return "";
+  return DurationText(absl::Trunc(loss.at - loss.granted, absl::Milliseconds(1)));
+}
+
 void LogSingleLoss(const engine::HistoryEvent& loss) {
   const engine::NoteParts parts = engine::SplitNote(loss.note);
   LogWarn("a lock was lost",
           {{"key", loss.name.ToString()},
            {"reason", std::string(engine::kLossReasonNames[static_cast<size_t>(loss.reason)])},
            {"token", absl::StrCat(loss.token)},
-           {"held_for", DurationText(absl::Trunc(loss.at - loss.granted, absl::Milliseconds(1)))},
+           {"held_for", AgeText(loss)},
            {"owner", OwnerFingerprint(loss.owner)},
            {"session", loss.session},
            {"client", loss.actor},

@@ -12,6 +12,7 @@ from framework.cli import holdfast
 from framework.daemon import Daemon
 from framework.raw_session import RawSession
 from framework.requests import Refused, seconds
+from framework.resuming import DEFAULT_FEATURES
 from framework.unary_client import UnaryClient
 from framework.waiting import TIMEOUT, boot_now, boot_to, until
 
@@ -128,6 +129,16 @@ def test_a_single_loss_is_logged_with_its_trace(daemon, open_session):
     line = daemon.log.wait_for("a lock was lost")
     assert "key=default:k reason=max_hold" in line and TRACE in line and "worker" in line
     assert not {"\x1b", "\x9b"} & set(line) and hold.owner not in line
+
+
+def test_a_loss_that_a_resume_finds_is_logged_without_an_age(store):
+    with Daemon(store, "--no-grace") as daemon, RawSession(daemon.address, features=DEFAULT_FEATURES) as session:
+        session.acquire("k")
+        daemon.restart()
+        assert holdfast(daemon.address, "force-release", "k", "--immediate").returncode == 0
+        with RawSession(daemon.address, resumes=session) as resumed:
+            assert len(resumed.opened.lost) == 1
+            assert 'held_for="" ' in daemon.log.wait_for("a lock was lost")
 
 
 def test_a_mass_loss_is_one_line(daemon, open_session):
