@@ -28,6 +28,12 @@ def _missed_a_wipe(use, earlier, wiped_at):
     return any(earlier.sent < wipe < max(starts, default=use.began) + _CONNECTING for wipe in wiped_at if wipe < use.began)
 
 
+def _moved_past_a_wipe(use, wiped_at):
+    """A daemon that first reached the store after a wipe begins no grace period, so it cannot reclaim a session's locks."""
+    starts = [moment for moment in use.daemon.started_at if moment < use.lost_at]
+    return use.loss == NOT_RECLAIMED and any(use.sent < wipe < min(start + _CONNECTING, use.lost_at) for wipe in wiped_at for start in starts)
+
+
 def _granted_twice(uses, wiped_at):
     """Where a daemon that missed a wipe granted a held key, the use with the lower token. The store gives the key to the other."""
     for of_key in _by_key(uses):
@@ -112,7 +118,7 @@ def false_losses(uses, lease, outages, fleet_faults, store_steps, slow, returns,
         # TAKEN_OVER: the stalled primary granted a late copy of the holder's own request.
         if use.loss in ("STORE_LOST_IT", "TAKEN_OVER", NOT_RECLAIMED) and any(since < moment < use.lost_at for moment in returns):
             continue
-        if use.loss == "STORE_LOST_IT" and id(use) in granted_twice:
+        if (use.loss == "STORE_LOST_IT" and id(use) in granted_twice) or _moved_past_a_wipe(use, wiped_at):
             continue
         moved = use.loss == NOT_RESUMED or (use.loss == NOT_RECLAIMED and use.valid_for < lease / 3)
         if moved and any(since - lease < last and first < use.lost_at for first, last in store_steps):
