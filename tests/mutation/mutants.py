@@ -220,7 +220,7 @@ REMOVED_RULES = [
         ANY_ORIGIN]),
     ("reassigned-slots", CLUSTER, [
         ("cluster_recovery.cc", "LostInMove(move, lost_at))", "LostInMove(move, lost_at); lost && history_.SeenFor(slot))")]),
-    ("restarted-successor", CLUSTER, [("cluster_store.cc", "node->was_replica = replica_ids_.contains(place.id);", "")]),
+    ("restarted-successor", CLUSTER, [("cluster_recovery.cc", " && with_slots.contains(source->place.id)", "")]),
     # A daemon that stops cleanly is waited for if it has yet to reclaim its locks.
     ("sign-off", ADDRESS, [
         ("registry.lua", "local owes = grace > cautious and not reclaimed", "local owes = false")]),

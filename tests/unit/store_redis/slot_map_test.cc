@@ -39,7 +39,7 @@ TEST(SlotMap, SaysWhoHasWhatAndWhoElseCanBeAsked) {
   EXPECT_EQ(map.ranges[0].primary, (NodePlace{"a", {"h1", 7000}}));
   EXPECT_EQ(map.ranges[1].primary, (NodePlace{"c", {"asked", 7002}})) << "it does not know its own";
   ASSERT_EQ(map.replicas.size(), 1u);
-  EXPECT_EQ(map.replicas[0].address, (RedisAddress{"h2", 7001}));
+  EXPECT_EQ(map.replicas[0], (RedisAddress{"h2", 7001}));
 }
 
 TEST(SlotMap, WhatIsNoneIsRefused) {

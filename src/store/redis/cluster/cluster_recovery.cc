@@ -3,6 +3,7 @@
 
 #include <utility>
 
+#include "absl/container/flat_hash_set.h"
 #include "absl/hash/hash.h"
 #include "absl/strings/str_cat.h"
 
@@ -40,6 +41,22 @@ BootTime ClusterRecovery::LostAt(BootTime now) const {
 
 void ClusterRecovery::BeginMap(BootTime now) {
   if (has_map() && now - *mapped_at_ > kMaxMapGap) lost_at_ = LostAt(now);
+}
+
+// A failover leaves the former primary without slots. In a long gap, the node may also have got
+// slots and lost their data.
+bool ClusterRecovery::GotSlotsByMigration(const std::string& id, const SlotMap& map,
+                                          BootTime now) const {
+  if (!mapped_at_.has_value() || now - *mapped_at_ > kMaxMapGap) return false;
+  absl::flat_hash_set<absl::string_view> with_slots;
+  for (const SlotMap::Range& range : map.ranges) with_slots.insert(range.primary.id);
+  const auto remains = [&](const NodeState* source) {
+    return source != nullptr && with_slots.contains(source->place.id);
+  };
+  return std::ranges::all_of(map.ranges, [&](const SlotMap::Range& range) {
+    return range.primary.id != id || std::all_of(primaries_.begin() + range.first,
+                                                 primaries_.begin() + range.last + 1, remains);
+  });
 }
 
 ClusterRecovery::Effects ClusterRecovery::EndMap(std::vector<NodeState*> primaries, BootTime now) {

@@ -93,8 +93,11 @@ void ClusterStore::OnMap(const SlotMap& map) {
   }
   const BootTime now = clock_.Now();
   recovery_.BeginMap(now);
-  for (const NodePlace& replica : map.replicas) replica_ids_.insert(replica.id);
-  for (const SlotMap::Range& range : map.ranges) AddNode(range.primary);
+  for (const SlotMap::Range& range : map.ranges) {
+    if (NodeState* const node = AddNode(range.primary)) {
+      node->past_unknown = !recovery_.GotSlotsByMigration(range.primary.id, map, now);
+    }
+  }
   std::vector<NodeState*> primaries = topology_.AssignSlots(map);
   for (int slot = 0; slot < kHashSlots; ++slot) {
     if (!topology_.Retarget(slot, primaries[static_cast<size_t>(slot)], now)) continue;
@@ -108,17 +111,16 @@ void ClusterStore::OnMap(const SlotMap& map) {
   std::ranges::move(topology_.DropUnused(), std::back_inserter(dropped_));
 }
 
-void ClusterStore::AddNode(const NodePlace& place) {
+NodeState* ClusterStore::AddNode(const NodePlace& place) {
   const std::string key = ClusterTopology::KeyOf(place);
-  if (topology_.nodes.contains(key)) return;
+  if (topology_.nodes.contains(key)) return nullptr;
   RedisUrl url = url_.At(place.address);
   url.node = place.id;
   auto node = std::make_shared<ClusterNode>(options_, place, url, loop_, this);
   node->joined = known_ids_.insert(place.id).second && up_;
-  node->was_replica = replica_ids_.contains(place.id);
   // Only a file named in the URL can fail here, and it did so before.
   if (absl::Status status = node->Start(); !status.ok()) why_down_ = status.ToString();
-  topology_.nodes.emplace(key, std::move(node));
+  return topology_.nodes.emplace(key, std::move(node)).first->second.get();
 }
 
 void ClusterStore::AddShard(int anchor) {

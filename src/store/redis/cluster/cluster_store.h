@@ -75,7 +75,7 @@ class ClusterStore final : public Store {
  private:
   void ApplyOne(ClusterRecovery::Effect& effect);
   void OnMap(const SlotMap& map);
-  void AddNode(const NodePlace& place);
+  NodeState* AddNode(const NodePlace& place);  // null if the topology has it already
   void AddShard(int anchor);
   // Routes the slot to its next node.
   void Settle(int slot);
@@ -109,7 +109,6 @@ class ClusterStore final : public Store {
   UvTimer retry_timer_;  // causes a loop iteration, which ends with Flush()
 
   absl::flat_hash_set<std::string> known_ids_;  // of servers: one may come back at another address
-  absl::flat_hash_set<std::string> replica_ids_;  // of servers that a map has listed as replicas
   enum class Record { kUnread, kReading, kRead };
   Record layout_state_ = Record::kUnread;
   bool up_ = false;

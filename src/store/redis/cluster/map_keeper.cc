@@ -107,7 +107,7 @@ void MapKeeper::LearnServers(const SlotMap& map) {
     if (std::find(known.begin(), known.end(), address) == known.end()) known.push_back(address);
   };
   for (const SlotMap::Range& range : map.ranges) add(range.primary.address);
-  for (const NodePlace& replica : map.replicas) add(replica.address);
+  for (const RedisAddress& replica : map.replicas) add(replica);
   if (known == servers_) return;
   servers_ = std::move(known);
   const auto at = std::find(servers_.begin(), servers_.end(), asked);

@@ -85,7 +85,7 @@ struct NodeState {
   // Whether the node got its first slots after this daemon had started, was never promoted, and has
   // not changed since. Such a node cannot have lost any of its slots' data.
   bool is_fresh() const {
-    return joined && !was_replica && !history.was_promoted() && !history.has_changed();
+    return joined && !past_unknown && !history.was_promoted() && !history.has_changed();
   }
   bool is_out_of_service() const { return was_tried && !up; }
 
@@ -94,7 +94,7 @@ struct NodeState {
   bool up = false;
   bool was_tried = false;    // the first attempt to connect is over
   bool joined = false;       // its id first appeared while the store was up
-  bool was_replica = false;  // by an earlier slot map; after a restart the server does not show it
+  bool past_unknown = false;  // it appeared with slots, which may not have come by migration
   bool dropped = false;      // from the topology; it is about to be deleted
   NodeHistory history;
   SlotActivity activity;

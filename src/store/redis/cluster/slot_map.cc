@@ -119,7 +119,7 @@ bool ParseSlotMap(const redisReply& reply, const RedisAddress& asked, SlotMap* m
     if (!ParseNode(*row.element[2], asked, &range.primary)) return false;
     for (size_t n = 3; n < row.elements; ++n) {
       NodePlace replica;
-      if (ParseNode(*row.element[n], asked, &replica)) map->replicas.push_back(std::move(replica));
+      if (ParseNode(*row.element[n], asked, &replica)) map->replicas.push_back(replica.address);
     }
     map->ranges.push_back(std::move(range));
   }

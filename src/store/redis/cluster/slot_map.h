@@ -30,7 +30,7 @@ struct SlotMap {
     NodePlace primary;
   };
   std::vector<Range> ranges;
-  std::vector<NodePlace> replicas;  // they can be asked for the map too
+  std::vector<RedisAddress> replicas;  // they can be asked for the map too
 };
 
 // Parses the response to CLUSTER SLOTS; false if it is malformed. A server that does not know its

@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "src/store/redis/cluster/cluster_recovery.h"
+
+#include <gtest/gtest.h>
+
+namespace holdfast::redis {
+namespace {
+
+// Primary "a" has the slots 0 to 99, and "b" 100 to 199.
+class NewPrimary : public testing::Test {
+ protected:
+  NewPrimary() {
+    const SlotMap map{{Slots(0, 99, "a"), Slots(100, 199, "b")}, {}};
+    for (const SlotMap::Range& range : map.ranges) {
+      topology_.nodes[ClusterTopology::KeyOf(range.primary)] =
+          std::make_shared<NodeState>(range.primary, range.primary.id);
+    }
+    EXPECT_TRUE(recovery_.EndMap(topology_.AssignSlots(map), BootTime()).empty());
+  }
+
+  static SlotMap::Range Slots(int first, int last, const std::string& id) {
+    return {first, last, {id, {id, 7000}}};
+  }
+
+  bool ByMigration(std::vector<SlotMap::Range> ranges, absl::Duration gap = absl::Seconds(1)) {
+    return recovery_.GotSlotsByMigration("new", {std::move(ranges), {}}, BootTime() + gap);
+  }
+
+ private:
+  ClusterTopology topology_;
+  ClusterRecovery recovery_{&topology_, absl::Seconds(60), /*no_grace=*/false};
+};
+
+TEST_F(NewPrimary, GotSlotsByMigrationIfTheirSourcesRemain) {
+  EXPECT_TRUE(ByMigration({Slots(0, 49, "a"), Slots(50, 149, "new"), Slots(150, 199, "b")}));
+}
+
+TEST_F(NewPrimary, MayBeAPromotedReplicaIfASourceHasNoSlotsLeft) {
+  EXPECT_FALSE(ByMigration({Slots(0, 99, "a"), Slots(100, 199, "new")}));
+  EXPECT_FALSE(ByMigration({Slots(0, 49, "a"), Slots(50, 199, "new")}));
+}
+
+TEST_F(NewPrimary, DidNotGetUnassignedSlotsByMigration) {
+  EXPECT_FALSE(ByMigration({Slots(0, 99, "a"), Slots(100, 199, "b"), Slots(200, 200, "new")}));
+}
+
+TEST_F(NewPrimary, MayHaveLostDataInALongGapBetweenMaps) {
+  EXPECT_FALSE(ByMigration({Slots(0, 49, "a"), Slots(50, 99, "new"), Slots(100, 199, "b")},
+                           absl::Seconds(10)));
+}
+
+}  // namespace
+}  // namespace holdfast::redis
