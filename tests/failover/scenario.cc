@@ -73,6 +73,7 @@ class Scenario {
   void DeleteRegistry();
   void ClearSlowly();
   void StepClock();
+  void RestartWithSlowClock();
   void Stall();
   void LagReplica();
   void RestartReplica();
@@ -116,6 +117,7 @@ void Scenario::Run() {
     StartDaemon();
   world_.Run(world_.Millis(2000, 6000));
   if (!only_restarts_ && world_.Chance(15)) StepClock();
+  if (in_cluster_ && world_.Chance(20)) RestartWithSlowClock();
   if (max_lease_ == redis::kLeastKnownLease && has_sentinels_) {
     // With a shorter lease, a wait or the allowance for gossip outlasts every promise.
     world_.Chance(50) ? CutOffNewDaemon() : CutForLong();
@@ -504,6 +506,16 @@ void Scenario::StepClock() {
   world_.Note("* the clock steps by ", absl::FormatDuration(step));
   world_.StepWallClock(step);
   if (!in_cluster_ && world_.Chance(40)) Crash();
+  world_.Run(max_lease_);
+}
+
+// As after a boot. The clock is corrected before any daemon connects, so only the uptime is wrong.
+void Scenario::RestartWithSlowClock() {
+  world_.Count("restart with a slow clock");
+  Server& primary = servers_.PrimaryOf(AnyShard());
+  servers_.Kill(primary);
+  servers_.Restart(primary, {});
+  primary.started_micros -= absl::ToInt64Microseconds(world_.Millis(3000, 60'000));
   world_.Run(max_lease_);
 }
 

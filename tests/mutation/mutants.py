@@ -221,6 +221,7 @@ REMOVED_RULES = [
     ("reassigned-slots", CLUSTER, [
         ("cluster_recovery.cc", "LostInMove(move, lost_at))", "LostInMove(move, lost_at); lost && history_.SeenFor(slot))")]),
     ("restarted-successor", CLUSTER, [("cluster_recovery.cc", " && with_slots.contains(source->place.id)", "")]),
+    ("misdated-restart", CLUSTER, [("node_state.cc", "= since < restarted_after_;", "= false;")]),
     # A daemon that stops cleanly is waited for if it has yet to reclaim its locks.
     ("sign-off", ADDRESS, [
         ("registry.lua", "local owes = grace > cautious and not reclaimed", "local owes = false")]),

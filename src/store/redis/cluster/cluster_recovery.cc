@@ -134,6 +134,8 @@ ClusterRecovery::Effects ClusterRecovery::OnNodeUp(NodeState& node, BootTime now
   if (!node.is_fresh()) lost_at_ = std::max(lost_at_, history.intact_since());
   // Its slots' markers cannot show a restart or a failover.
   if (history.hides_an_id()) MarkSlotsMoved(node, now);
+  // Nor can the grace periods that other daemons have stored before its clock stepped.
+  if (history.misdates_restart()) MarkSlotsMoved(node, history.intact_since());
   for (const auto& [key, other] : topology_.nodes) {
     if (other.get() == &node || !other->up) continue;
     effects_.emplace_back(ToNode{other.get(), ToNode::kPollActivity});

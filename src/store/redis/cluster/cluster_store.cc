@@ -118,6 +118,9 @@ NodeState* ClusterStore::AddNode(const NodePlace& place) {
   url.node = place.id;
   auto node = std::make_shared<ClusterNode>(options_, place, url, loop_, this);
   node->joined = known_ids_.insert(place.id).second && up_;
+  if (const NodeState* const former = topology_.WithId(place.id)) {
+    node->history.Follow(former->history);
+  }
   // Only a file named in the URL can fail here, and it did so before.
   if (absl::Status status = node->Start(); !status.ok()) why_down_ = status.ToString();
   return topology_.nodes.emplace(key, std::move(node)).first->second.get();

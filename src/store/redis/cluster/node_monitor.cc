@@ -281,6 +281,7 @@ void NodeMonitor::OnContacts(const Contacts& contacts, BootTime asked_at) {
 }
 
 void NodeMonitor::EndPoll(SlotActivity activity) {
+  state_.history.OnResponse(activity.asked_at);
   cluster_.OnActivity(state_, std::move(activity));
   for (const Then& then : std::exchange(after_this_poll_, {})) then();
   polling_ = false;

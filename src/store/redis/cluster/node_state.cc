@@ -19,6 +19,9 @@ void NodeHistory::OnHandshake(const ServerInfo& server, BootTime now) {
   hides_an_id_ = server.hides_an_id();
   if (!same || hides_an_id_) ++versions_;
   if (same) return;
+  const bool restarted = seen_.has_value() && seen_->run_id != server.run_id;
+  restarted_after_ = restarted ? std::optional(seen_->sent) : std::nullopt;
+  misdates_restart_ = false;
   run_id_ = server.run_id;
   incarnation_ = server.NodeIncarnation();
   promoted_ = server.was_promoted();
@@ -32,9 +35,10 @@ void NodeHistory::OnRecord(absl::Duration intact_for, absl::Duration clock_step,
   if (losses != losses_) intact_for -= std::min(intact_for, clock_step);
   const BootTime since = now - intact_for;
   if (!losses_.empty() && losses != losses_) ++versions_;
+  if (losses_.empty()) misdates_restart_ = since < restarted_after_;
   // Only an incarnation's first record can move the time back.
-  intact_since_ =
-      std::max(unverified_at_, losses_.empty() ? since : std::max(intact_since_, since));
+  const bool moves_back = losses_.empty() && !misdates_restart_;
+  intact_since_ = std::max(unverified_at_, moves_back ? since : std::max(intact_since_, since));
   losses_ = std::move(losses);
   unregistered_ = unregistered;
 }

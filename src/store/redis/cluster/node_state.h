@@ -34,6 +34,10 @@ class NodeHistory {
   // has stepped forward lately, which `intact_for` may include.
   void OnRecord(absl::Duration intact_for, absl::Duration clock_step, std::string losses,
                 bool unregistered, BootTime now);
+  // The server has responded to a request that was sent at `sent`.
+  void OnResponse(BootTime sent) { seen_ = {run_id_, sent}; }
+  // `former` is the history of the same node at another address.
+  void Follow(const NodeHistory& former) { seen_ = former.seen_; }
   // hidden_loss.lua, the check for a server that hides its ids, could not run. That counts as a
   // loss.
   void OnUnverified(BootTime now) { intact_since_ = unverified_at_ = now; }
@@ -47,6 +51,9 @@ class NodeHistory {
   BootTime intact_since() const { return intact_since_; }
   bool hides_an_id() const { return hides_an_id_; }
   bool was_promoted() const { return promoted_; }
+  // Whether the server dates its restart before the last response of its previous process. Then its
+  // clock has stepped forward since it started, and stored grace periods may have ended early.
+  bool misdates_restart() const { return misdates_restart_; }
   // Whether it has changed its incarnation or lost data since this daemon first saw it. If it hides
   // an id, every reconnect counts as a change.
   bool has_changed() const { return versions_ > 1; }
@@ -54,6 +61,14 @@ class NodeHistory {
   bool all_daemons_register() const { return !losses_.empty() && !unregistered_; }
 
  private:
+  struct Response {
+    std::string run_id;
+    BootTime sent;
+  };
+
+  std::optional<Response> seen_;  // the latest
+  std::optional<BootTime> restarted_after_;
+  bool misdates_restart_ = false;
   std::string run_id_;
   std::string incarnation_;
   bool hides_an_id_ = false;
@@ -92,10 +107,10 @@ struct NodeState {
   const NodePlace place;
   const std::string description;  // for the log
   bool up = false;
-  bool was_tried = false;    // the first attempt to connect is over
-  bool joined = false;       // its id first appeared while the store was up
+  bool was_tried = false;     // the first attempt to connect is over
+  bool joined = false;        // its id first appeared while the store was up
   bool past_unknown = false;  // it appeared with slots, which may not have come by migration
-  bool dropped = false;      // from the topology; it is about to be deleted
+  bool dropped = false;       // from the topology; it is about to be deleted
   NodeHistory history;
   SlotActivity activity;
 

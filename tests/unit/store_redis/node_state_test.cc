@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "src/store/redis/cluster/node_state.h"
+
+#include <gtest/gtest.h>
+
+namespace holdfast::redis {
+namespace {
+
+BootTime AfterBoot(int seconds) { return BootTime() + absl::Seconds(seconds); }
+
+// Connects at second `at` to a primary that reports this uptime.
+void Connect(NodeHistory& history, const std::string& run_id, int at, int uptime) {
+  ServerInfo server;
+  server.run_id = run_id;
+  server.repl_id = "replication of " + run_id;
+  server.role = std::string(kPrimaryRole);
+  server.former_offset = "-1";
+  history.OnHandshake(server, AfterBoot(at));
+  history.OnRecord(absl::Seconds(uptime), /*clock_step=*/absl::ZeroDuration(), "0",
+                   /*unregistered=*/false, AfterBoot(at));
+  history.OnResponse(AfterBoot(at));
+}
+
+TEST(NodeHistory, TrustsAPossibleUptime) {
+  NodeHistory history;
+  Connect(history, "first", 100, 500);
+  EXPECT_EQ(history.intact_since(), AfterBoot(-400));
+  Connect(history, "second", 130, 20);
+  EXPECT_EQ(history.intact_since(), AfterBoot(110));
+  EXPECT_FALSE(history.misdates_restart());
+}
+
+TEST(NodeHistory, ARestartIsNotOlderThanThePreviousProcessesLastResponse) {
+  NodeHistory history;
+  Connect(history, "first", 100, 500);
+  Connect(history, "second", 130, 40);
+  EXPECT_EQ(history.intact_since(), AfterBoot(130));
+  EXPECT_TRUE(history.misdates_restart());
+
+  Connect(history, "second", 135, 45);
+  EXPECT_EQ(history.intact_since(), AfterBoot(130));
+  Connect(history, "third", 150, 5);
+  EXPECT_FALSE(history.misdates_restart());
+}
+
+TEST(NodeHistory, FollowsANodeToAnotherAddress) {
+  NodeHistory former;
+  Connect(former, "first", 100, 500);
+  for (const std::string run_id : {"first", "second"}) {
+    NodeHistory history;
+    history.Follow(former);
+    Connect(history, run_id, 130, 530);
+    EXPECT_EQ(history.intact_since(), AfterBoot(run_id == "first" ? -400 : 130));
+  }
+}
+
+}  // namespace
+}  // namespace holdfast::redis
