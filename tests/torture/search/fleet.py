@@ -39,6 +39,7 @@ class Member:
 
 class Fleet:
     def __init__(self, url, lease, folder, timeline, options, older=None):
+        self.alone: Member | None = None  # in serve_alone()
         self._older = older
         self.url, self._lease, self._timeline, self._options = url, lease, timeline, options
         self.members = [Member(f"daemon{number}", folder) for number in range(SIZE)]
@@ -103,10 +104,12 @@ class Fleet:
             member.faults.append([boot_now(), math.inf, "pause"])
             member.lives[-1].program.stop()
         before()
+        self.alone = added
         self._start(added)
         self._timeline.run(seconds)
         added.faults.append([boot_now(), math.inf, "crash"])
         added.lives[-1].kill()
+        self.alone = None
 
         def resume():
             for member in others:

@@ -306,8 +306,11 @@ class SessionlessClient:
     def _any(self):
         return self._chance.choice(self._load.fleet.running())
 
+    def _daemon_for(self, use):
+        return self._any() if self._roams else use.daemon
+
     def _client_for(self, use):
-        return self._clients[self._any() if self._roams else use.daemon]
+        return self._clients[self._daemon_for(use)]
 
     def _acquire(self, daemon, key, fields, sent, untouched=False):
         lease = self._load.lease
@@ -324,11 +327,15 @@ class SessionlessClient:
         self._calls.append((self._clients[daemon].begin_acquire(key, timeout=2, lease=lease, **fields), on_response))
 
     def _release(self, use, grant):
+        daemon = self._daemon_for(use)
+        # An unconfirmed daemon grants nothing, so a promotion can lose its writes without a full grace period.
+        may_be_lost = daemon is self._load.fleet.alone
+
         def on_response(_):
-            if self._load.renews_released:
+            if self._load.renews_released and not may_be_lost:
                 self._released.append((boot_now() + self._chance.uniform(0, self._load.lease / 2), use, grant))
 
-        self._calls.append((self._client_for(use).begin_release(grant, timeout=2), on_response))
+        self._calls.append((self._clients[daemon].begin_release(grant, timeout=2), on_response))
 
     def _renew_released(self, use, grant):
         self._calls.append((self._client_for(use).begin_renew(grant, timeout=2), lambda _: self._load.revived.append((boot_now(), use))))
