@@ -21,10 +21,11 @@ class Cluster(RedisTopology):
     MOVES = ("reshard", "interrupt-migration", "atomic-migration", "fix", "add-shard", "remove-shard")
     COMMANDS = ("failover", "add-replica", "reassign-slots", *MOVES)
     NODE = Server
+    ZONED_NODE_TIMEOUT = 5  # docs/stores/cluster.md requires it against split-brain
 
     def start(self, _seed, lease):
         self._lease = lease
-        node_timeout = 5000 if self.hosts.zoned else 1000  # docs/stores/cluster.md requires 5 s against split-brain
+        node_timeout = 1000 * (self.ZONED_NODE_TIMEOUT if self.hosts.zoned else 1)
         self._cluster = RedisCluster(self.folder, *self.SERVER_OPTIONS, "--cluster-node-timeout", node_timeout,
                                      "--cluster-replica-validity-factor", 0, node=self.NODE, zones=self.hosts)
         self.servers, self._ids, self._gone = list(self._cluster.nodes.values()), self._cluster.ids, []

@@ -179,6 +179,8 @@ def run(topology, seed, sequence, *, sticky, only, light, lease, older):
     away = outages.spans + links.outages + hazard.cuts
     returns = [*getattr(store, "returns", ()), *(healed for _, healed in hazard.cuts)]
     disturbances = [*(moment for moment, _ in timeline.log), *(last for _, last in away)]
+    if isinstance(store, Cluster):  # a grace period can begin only once the cluster has noticed a cut
+        disturbances += [first + store.ZONED_NODE_TIMEOUT for first, _ in hazard.cuts]
     for member in fleet.members:
         member.started_at = member.first_contacts()
     starts = [moment for member in fleet.members for moment in member.started_at]
