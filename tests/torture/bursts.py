@@ -41,6 +41,7 @@ class Burst:
 
     async def run(self, sessions: list[RawSession]) -> None:
         await self._release_behind_refusal(sessions[0], sessions[-1])
+        await self._try_behind_waiter(sessions[0], sessions[-1])
         callers = []
         for session in sessions:
             first, spread = self._random.uniform(0, SPAN), self._random.choice([0, SPAN / 2, SPAN])
@@ -49,14 +50,21 @@ class Burst:
 
     async def _release_behind_refusal(self, near: RawSession, far: RawSession) -> None:
         """A try-acquire arrives after the release, but before the refusal of an earlier one. Random arrivals rarely show that alone."""
-        async def try_far() -> None:
-            async with self._lock(far, self._modes[0]):
-                pass
-
         async with self._lock(near, self._modes[0]):
-            earlier = asyncio.create_task(try_far())
+            earlier = asyncio.create_task(self._pair(far, self._modes[0]))
             await asyncio.sleep(DISTANCES[-1] / 6)
-        await asyncio.gather(earlier, try_far())
+        await asyncio.gather(earlier, self._pair(far, self._modes[0]))
+
+    async def _try_behind_waiter(self, near: RawSession, far: RawSession) -> None:
+        """A try-acquire arrives after the release, but before a waiter has been woken. That is rare too."""
+        async with self._lock(near, self._modes[0]):
+            waiter = asyncio.create_task(self._pair(far, self._modes[-1], TIMEOUT))
+            await asyncio.sleep(2 * DISTANCES[-1])
+        await asyncio.gather(waiter, self._pair(far, self._modes[-1]))
+
+    async def _pair(self, session: RawSession, mode: str, wait: float = 0) -> None:
+        async with self._lock(session, mode, wait):
+            pass
 
     async def _call(self, session: RawSession, delay: float) -> None:
         mode, wait = self._random.choice(self._modes), self._random.choice(self._waits)
@@ -78,7 +86,7 @@ class Burst:
             if (error.code, wait) != ("UNAVAILABLE", SHORT_WAIT):  # only that wait can end before a healthy store responds
                 raise
             result, token = error.code, 0
-        record = Acquire(self._key, mode, self._limit, result, token, called, boot_now())
+        record = Acquire(self._key, mode, self._limit, result, token, called, boot_now(), waits=wait > 0)
         self._history.append(record)
         yield
         if result == "ACQUIRED":

@@ -23,6 +23,7 @@ class Acquire:
     returned: float
     used: float = 0
     released: float = 0
+    waits: bool = False
 
 
 def lock_types(store: str) -> dict[str, list[str]]:

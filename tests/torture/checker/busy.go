@@ -31,34 +31,53 @@ func (a acquire) occupiesUntil() float64 {
 	return math.Inf(1)
 }
 
-// firstFalseBusy returns an acquire that was refused although its key was taken at no moment of the call, or nil.
-//
-// Each other request counts for as long a time as possible. A refusal changes nothing, so each is checked alone.
-func firstFalseBusy(acquires []acquire, redlock bool) *acquire {
-	for i, refused := range acquires {
-		if refused.Outcome == granted || refused.Outcome == unknown {
+func (a acquire) overlaps(b acquire) bool { return a.Called <= b.Returned && b.Called <= a.Returned }
+
+// wasFull reports whether the others can have left no room for acquires[i] at some moment of its call, up to the time by.
+// Each of them counts for as long a time as possible.
+func wasFull(acquires []acquire, i int, by float64, redlock bool) bool {
+	refused := acquires[i]
+	refused.Returned = min(refused.Returned, by)
+	operations := []porcupine.Operation{during(refused.Called, refused.Returned, refused)}
+	for j, other := range acquires {
+		if redlock && i != j && other.overlaps(refused) {
+			operations = append(operations, at(other.Called, refused.capacity())) // the two can split the votes
+		}
+		until := other.occupiesUntil()
+		if i == j || until < refused.Called || other.Called > refused.Returned {
 			continue
 		}
-		operations := []porcupine.Operation{during(refused.Called, refused.Returned, refused)}
-		for j, other := range acquires {
-			if redlock && i != j && other.Called <= refused.Returned && refused.Called <= other.Returned {
-				operations = append(operations, at(other.Called, refused.capacity())) // the two can split the votes
-			}
-			until := other.occupiesUntil()
-			if i == j || until < refused.Called || other.Called > refused.Returned {
-				continue
-			}
-			share := 1
-			if other.Mode != refused.Mode {
-				share = refused.capacity()
-			}
-			operations = append(operations, at(other.Called, share))
-			if until < refused.Returned {
-				operations = append(operations, at(until, -share))
-			}
+		share := 1
+		if other.Mode != refused.Mode {
+			share = refused.capacity()
 		}
-		if !linearizable(occupancy, operations) {
-			return &refused
+		operations = append(operations, at(other.Called, share))
+		if until < refused.Returned {
+			operations = append(operations, at(until, -share))
+		}
+	}
+	return linearizable(occupancy, operations)
+}
+
+// hadToWait reports whether acquires[i] can have found the key full, or have queued behind a waiter that had to wait.
+func hadToWait(acquires []acquire, i int, by float64, redlock bool, visited map[int]bool) bool {
+	visited[i] = true
+	if wasFull(acquires, i, by, redlock) {
+		return true
+	}
+	for j, ahead := range acquires {
+		if ahead.Waits && !visited[j] && ahead.Called <= by && ahead.overlaps(acquires[i]) && hadToWait(acquires, j, by, redlock, visited) {
+			return true
+		}
+	}
+	return false
+}
+
+// firstFalseBusy returns an acquire that was refused without cause, or nil. A refusal changes nothing, so each is checked alone.
+func firstFalseBusy(acquires []acquire, redlock bool) *acquire {
+	for i, a := range acquires {
+		if a.Outcome != granted && a.Outcome != unknown && !hadToWait(acquires, i, a.Returned, redlock, map[int]bool{}) {
+			return &a
 		}
 	}
 	return nil

@@ -39,7 +39,8 @@ type history struct {
 // An acquire is one request of a new owner. Its times are seconds on the clients' common clock.
 type acquire struct {
 	Key, Mode, Outcome string
-	Limit              int // of a semaphore
+	Limit              int  // of a semaphore
+	Waits              bool // false for a try-acquire
 	Token              int64
 	Called, Returned   float64
 	Used               float64 // when the holder last relied on the lock

@@ -81,6 +81,29 @@ func TestFalseBusy(t *testing.T) {
 	}
 }
 
+func TestBusyBehindAWaiter(t *testing.T) {
+	waiter := func(called, granted float64) acquire {
+		a := hold(shared, 6, granted, 40)
+		a.Called, a.Waits = called, true
+		return a
+	}
+	slowTry, laterWriter := waiter(12, 25), hold(exclusive, 7, 50, 60)
+	slowTry.Waits, laterWriter.Called = false, 24
+	for name, c := range map[string]struct {
+		violation string
+		others    []acquire
+	}{
+		"being woken":            {"", []acquire{waiter(12, 25)}},
+		"behind one being woken": {"", []acquire{waiter(12, 21.7), waiter(21.5, 25)}},
+		"granted before":         {"not taken", []acquire{waiter(12, 21.7)}},
+		"had no cause to wait":   {"not taken", []acquire{waiter(21.5, 25), waiter(21.6, 25)}},
+		"had a cause only later": {"not taken", []acquire{waiter(21.5, 25), laterWriter}},
+		"does not wait":          {"not taken", []acquire{slowTry}},
+	} {
+		expect(t, name, c.violation, history{Acquires: append(c.others, writer, refusal(busy, shared, 22, 23))})
+	}
+}
+
 func TestLegalOnlyOnRedlock(t *testing.T) {
 	for name, c := range map[string]struct {
 		violation string
