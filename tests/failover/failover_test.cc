@@ -24,7 +24,7 @@ class Failover : public ::testing::Test {
  protected:
   std::string TranscriptOf(Topology topology, uint64_t seed) {
     World world(seed, /*with_transcript=*/true, &coverage_);
-    RunScenario(world, topology);
+    Scenario(&world, topology).Run();
     return world.transcript();
   }
 
@@ -38,7 +38,7 @@ class Failover : public ::testing::Test {
     const char* const folder = Variable("HOLDFAST_FAILOVER_TRANSCRIPTS");
     for (uint64_t seed = first, failures = 0; seed < first + seeds && failures < 8; ++seed) {
       World world(seed, replay != 0 || folder != nullptr, &coverage_);
-      RunScenario(world, topology, faults);
+      Scenario(&world, topology, faults).Run();
       if (replay != 0) std::cout << world.transcript();
       if (folder != nullptr) {
         std::ofstream(absl::StrCat(folder, "/", name, "-", seed)) << world.transcript();

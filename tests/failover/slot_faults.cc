@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// A scenario's changes to a cluster's hash slots.
+#include <string>
+#include <vector>
+
+#include "src/store/redis/protocol/hash_slot.h"
+#include "src/store/redis/protocol/key_layout.h"
+#include "tests/failover/scenario.h"
+
+namespace holdfast::failover {
+
+int Scenario::AnySlot() {
+  const auto& in_use = checker_.InUse();
+  if (in_use.empty()) return static_cast<int>(world_.Below(redis::kHashSlots));
+  return redis::KeyLayout("holdfast:", 0, "any").SlotOf(world_.Pick(in_use)->acquire.hold.name);
+}
+
+void Scenario::MigrateSlot() {
+  const size_t target = AnyShard();
+  for (size_t i = 1 + world_.Below(4); i > 0; --i) {
+    const int slot = AnySlot();
+    ever_migrated_.insert(slot);
+    if (migrating_.insert(slot).second) StepMigration(slot, target);
+  }
+}
+
+// One command of the migration. After a failover on either side, the operator begins again.
+void Scenario::StepMigration(int slot, size_t target_shard) {
+  const size_t source_shard = servers_.OwnerOf(slot);
+  if (source_shard == target_shard || source_shard == Servers::kNoShard) return;
+  Server& source = servers_.PrimaryOf(source_shard);
+  Server& target = servers_.PrimaryOf(target_shard);
+  const std::vector<std::string> keys = source.data.KeysOf(slot);
+  absl::Duration pause = world_.Millis(1, world_.Chance(80) ? 10 : 1500);
+  if (!source.running || !target.running) {
+    pause = absl::Seconds(2);
+  } else if (source.migrating[slot] != &target || !target.importing.contains(slot)) {
+    world_.Note("* slot ", slot, " begins to move from ", source.host, " to ", target.host);
+    source.migrating[slot] = &target;
+    target.importing[slot] = &source;
+    for (Server* server : {&source, &target}) ++server->calls["cluster|setslot"];
+  } else if (!keys.empty()) {
+    source.data.MoveTo(world_.Pick(keys), &target.data);
+    ++source.calls["migrate"];
+    for (Server* server : {&source, &target}) servers_.OnWrite(*server);
+  } else {
+    world_.Note("* slot ", slot, " has moved");
+    source.migrating.erase(slot);
+    target.importing.erase(slot);
+    for (Server* server : {&source, &target}) ++server->calls["cluster|setslot"];
+    servers_.OwnerOf(slot) = target_shard;
+    migrating_.erase(slot);
+    return;
+  }
+  world_.After(pause, [=, this] { StepMigration(slot, target_shard); });
+}
+
+// A whole shard is lost, and another one gets its slots without their data (FORGET and ADDSLOTS).
+void Scenario::ReassignSlots() {
+  if (!removed_shards_.empty() || !migrating_.empty()) return;
+  const size_t lost = AnyShard();
+  removed_shards_.insert(lost);
+  servers_.Kill(servers_.PrimaryOf(lost));
+  for (Server* replica : servers_.OthersOf(lost)) servers_.Kill(*replica);
+  // Then no daemon may be left that has used one of the lost slots.
+  if (world_.Chance(50)) {
+    AnyDaemon().Exit(/*cleanly=*/false);
+    StartDaemon();
+  }
+  const auto assign = [this](size_t from, size_t to) {
+    for (int slot = 0; slot < redis::kHashSlots; ++slot) {
+      if (servers_.OwnerOf(slot) == from) servers_.OwnerOf(slot) = to;
+    }
+  };
+  world_.Run(world_.Millis(0, 1500));
+  assign(lost, Servers::kNoShard);
+  world_.Run(world_.Millis(0, 500));
+  const size_t heir = AnyShard();
+  world_.Note("* ", servers_.PrimaryOf(heir).host, " gets the lost slots");
+  assign(Servers::kNoShard, heir);
+  ++servers_.PrimaryOf(heir).calls["cluster|addslotsrange"];
+}
+
+}  // namespace holdfast::failover
