@@ -23,6 +23,7 @@ void Scenario::Run() {
   world_.Run(world_.Millis(2000, 6000));
   if (!only_restarts_ && world_.Chance(15)) StepClock();
   if (in_cluster_ && world_.Chance(20)) RestartWithSlowClock();
+  if (in_cluster_ && world_.Chance(30)) AddShardThatLosesData();
   if (max_lease_ == redis::kLeastKnownLease && has_sentinels_) {
     // With a shorter lease, a wait or the allowance for gossip outlasts every promise.
     world_.Chance(50) ? CutOffNewDaemon() : CutForLong();
@@ -139,6 +140,13 @@ void Scenario::StartDaemon() {
                                                .short_leases = has_sentinels_ || replicas_ == 0,
                                                .minimum_holds = minimum_holds_,
                                                .uses_roster = !world_.Chance(3)}));
+}
+
+// The others pause, because they would miss a slot's marker, and begin a grace period for that.
+void Scenario::StartDaemonThatKnowsNoSlot() {
+  for (const auto& daemon : daemons_) daemon->process().Pause(world_.Millis(2000, 4000));
+  StartDaemon();
+  world_.Run(world_.Millis(100, 200));
 }
 
 void Scenario::StopDaemon() {

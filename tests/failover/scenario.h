@@ -51,6 +51,8 @@ class Scenario {
   void LagAll(size_t shard, absl::Duration span);
   void PromoteAny(size_t shard);
   void RestartLater(Server& server);
+  void StartDaemonThatKnowsNoSlot();
+  void BeginMigration(int slot, size_t target_shard);
   void StepMigration(int slot, size_t target_shard);
 
   void Crash();
@@ -78,6 +80,7 @@ class Scenario {
   void LagReplica();
   void RestartReplica();
   void FlushScripts() { servers_.PrimaryOf(AnyShard()).scripts.clear(); }
+  void AddShardThatLosesData();
   void MigrateSlot();
   void ReassignSlots();
   void DrainAll();

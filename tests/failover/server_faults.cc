@@ -309,10 +309,7 @@ void Scenario::StepClock() {
 // As after a boot. The clock is corrected before any daemon connects, so only the uptime is wrong.
 void Scenario::RestartWithSlowClock() {
   world_.Count("restart with a slow clock");
-  // A daemon that has used a slot would miss its marker, and begin a grace period for that reason.
-  for (const auto& daemon : daemons_) daemon->process().Pause(world_.Millis(2000, 4000));
-  StartDaemon();
-  world_.Run(world_.Millis(100, 200));
+  StartDaemonThatKnowsNoSlot();
   Server& primary = servers_.PrimaryOf(AnyShard());
   servers_.Kill(primary);
   servers_.Restart(primary, {});

@@ -23,13 +23,7 @@ Servers::Servers(World* world, Topology topology, size_t replicas)
   for (size_t slot = 0; slot < owners_.size(); ++slot)
     owners_[slot] = slot * shards / owners_.size();
   for (size_t i = 0; i < shards * (1 + replicas); ++i) {
-    Server& server = servers_.emplace_back();
-    server.host = absl::StrCat("10.0.0.", i + 1);
-    server.node_id = NewId();
-    server.shard = i % shards;
-    if (i < shards) primaries_.push_back(&server);
-    Restart(server, {});
-    server.started_micros = world_.UnixMicros() - absl::ToInt64Microseconds(absl::Hours(1));
+    AddServer(i % shards).started_micros -= absl::ToInt64Microseconds(absl::Hours(1));
   }
   if (topology != Topology::kSentinel) return;
   std::vector<std::string> hosts;
@@ -50,6 +44,22 @@ std::string Servers::Url() const {
 }
 
 // ---- Processes and replication
+
+Server& Servers::AddServer(size_t shard) {
+  Server& server = servers_.emplace_back();
+  server.host = absl::StrCat("10.0.0.", servers_.size());
+  server.node_id = NewId();
+  server.shard = shard;
+  if (shard == primaries_.size()) primaries_.push_back(&server);
+  Restart(server, {});
+  return server;
+}
+
+size_t Servers::AddShard(size_t replicas) {
+  const size_t shard = shards();
+  for (size_t i = 0; i <= replicas; ++i) AddServer(shard);
+  return shard;
+}
 
 std::vector<Server*> Servers::OthersOf(size_t shard) {
   std::vector<Server*> others;

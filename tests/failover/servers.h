@@ -77,6 +77,8 @@ class Servers {
   size_t& OwnerOf(int slot) { return owners_[static_cast<size_t>(slot)]; }
 
   // ---- What faults are made of
+  // Returns a new shard without slots.
+  size_t AddShard(size_t replicas);
   void Kill(Server& server);
   // It comes back with `data`, as a replica unless it is still its shard's primary.
   void Restart(Server& server, Keyspace data);
@@ -104,6 +106,8 @@ class Servers {
   static constexpr unsigned kNew = 2;
 
   std::string NewId();
+  // The first one of a shard is its primary.
+  Server& AddServer(size_t shard);
   bool Reaches(const std::string& from, const std::string& host);
   void AcceptAtServer(const std::string& host, const std::shared_ptr<Peer>& peer);
   void Follow(Server& server);

@@ -16,13 +16,47 @@ int Scenario::AnySlot() {
   return redis::KeyLayout("holdfast:", 0, "any").SlotOf(world_.Pick(in_use)->acquire.hold.name);
 }
 
+// It gets most of another shard's slots, and loses their data before any daemon has seen it.
+void Scenario::AddShardThatLosesData() {
+  world_.Count("new shard");
+  const size_t source_shard = AnyShard();
+  const size_t added = servers_.AddShard(replicas_);
+  world_.Run(world_.Millis(2000, 6000));
+  StartDaemonThatKnowsNoSlot();
+  if (world_.Chance(30)) daemons_.back()->process().Pause(world_.Millis(500, 2000));
+  Server& source = servers_.PrimaryOf(source_shard);
+  Server& target = servers_.PrimaryOf(added);
+  std::vector<int> slots;
+  for (int slot = 0; slot < redis::kHashSlots; ++slot) {
+    if (servers_.OwnerOf(slot) == source_shard) slots.push_back(slot);
+  }
+  constexpr size_t kSlotsThatStay = 100;
+  for (size_t i = kSlotsThatStay; i < slots.size(); ++i) {
+    for (const auto& key : source.data.KeysOf(slots[i])) source.data.MoveTo(key, &target.data);
+    servers_.OwnerOf(slots[i]) = added;
+  }
+  ++source.calls["migrate"];
+  if (world_.Chance(50)) {
+    servers_.Kill(target);
+    servers_.Restart(target, {});
+  } else {
+    target.data = {};
+    ++target.calls["flushall"];
+  }
+  for (Server* server : {&source, &target}) servers_.OnWrite(*server);
+  // A daemon may then first see the node as the target of a migration.
+  if (world_.Chance(50)) BeginMigration(slots.front(), added);
+  world_.Run(max_lease_);
+}
+
 void Scenario::MigrateSlot() {
   const size_t target = AnyShard();
-  for (size_t i = 1 + world_.Below(4); i > 0; --i) {
-    const int slot = AnySlot();
-    ever_migrated_.insert(slot);
-    if (migrating_.insert(slot).second) StepMigration(slot, target);
-  }
+  for (size_t i = 1 + world_.Below(4); i > 0; --i) BeginMigration(AnySlot(), target);
+}
+
+void Scenario::BeginMigration(int slot, size_t target_shard) {
+  ever_migrated_.insert(slot);
+  if (migrating_.insert(slot).second) StepMigration(slot, target_shard);
 }
 
 // One command of the migration. After a failover on either side, the operator begins again.

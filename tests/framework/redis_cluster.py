@@ -61,13 +61,14 @@ class RedisCluster:
         return node.port
 
     def add_primary(self):
-        """Without slots. Returns its port once all nodes know it."""
+        """Without slots. Returns its port once all nodes know it, and its start cannot be taken for a restart."""
         others = self._alive()
         port = self.start_node()
         for other in others:
             self.ask(other, "CLUSTER MEET", "127.0.0.1", port, self.buses[port])
         until(lambda: self.ask(port, "CLUSTER INFO")["cluster_state"] == "ok" and self.agrees() and all(
             self.ids[port] in str(self.ask(other, "CLUSTER NODES")) for other in others), TIMEOUT, "the new node has joined")
+        until(lambda: self.clients[port].info("server")["uptime_in_seconds"] > 3, TIMEOUT, "the new node has aged")
         return port
 
     def remove(self, ports):

@@ -80,6 +80,9 @@ MUTANTS = [
     ("other-terms-replayed", BALANCING, "grants.cc", "if (IsOfOtherCommand(", "if (false && IsOfOtherCommand("),
     ("crossing-grant-outlasts-lease", OUTAGES, "ending.cc", "return since != nullptr &&", "return false &&"),
     ("clock-step-forces", ("unit_engine", "ForceRelease.*"), "watchdog.cc", "> lease + SafetyMargin(lease)", "== absl::InfiniteDuration()"),
+    ("restarted-successor", ("unit_store_redis", "NewPrimary.*"), "cluster_recovery.cc", " && with_slots.contains(source->place.id)", ""),
+    ("unpolled-migration", ("unit_store_redis", "NewPrimary.*"), "topology.cc", "std::min(at, polled_at)", "map_asked_at_"),
+    ("uptime-rounded-up", ("unit_store_redis", "NodeHistory.*"), "server_info.cc", ") - absl::Seconds(1);", ");"),
     ("nested-release-frees", ENGINE, "releases.cc", "command.nested && hold->count ==", "false && hold->count =="),
     ("takeover-overtakes-release", ELSEWHERE, "resumes.cc", "if (HasPendingRelease(", "if (false && HasPendingRelease("),
     ("failed-set-keeps-key", ELSEWHERE, "acquire_sets.cc", "!IsMember(*hold)", "false"),
@@ -220,7 +223,8 @@ REMOVED_RULES = [
         ANY_ORIGIN]),
     ("reassigned-slots", CLUSTER, [
         ("cluster_recovery.cc", "LostInMove(move, lost_at))", "LostInMove(move, lost_at); lost && history_.SeenFor(slot))")]),
-    ("restarted-successor", CLUSTER, [("cluster_recovery.cc", " && with_slots.contains(source->place.id)", "")]),
+    ("restarted-new-node", CLUSTER, [("node_state.cc", "started_by_ > time || ", "")]),
+    ("flushed-new-node", CLUSTER, [("node_state.cc", " || was_flushed", "")]),
     ("misdated-restart", CLUSTER, [("node_state.cc", "= since < restarted_after_;", "= false;")]),
     # A daemon that stops cleanly is waited for if it has yet to reclaim its locks.
     ("sign-off", ADDRESS, [

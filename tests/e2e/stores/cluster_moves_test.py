@@ -115,6 +115,26 @@ def test_a_slot_that_moves_right_after_a_flush_has_a_grace_period(cluster, start
     assert first_decision(rival, key) == "GRACE_PERIOD"
 
 
+@pytest.mark.parametrize(("fault", "decision"), [(None, "BUSY"), ("restart", "GRACE_PERIOD"), ("flush", "GRACE_PERIOD")])
+def test_a_node_whose_arrival_a_daemon_missed_pauses_only_if_it_has_lost_data(cluster, start, fault, decision):
+    key = cluster.key_at(cluster.servers[0])
+    (first, holder), (second, rival) = start(), start()
+    target = cluster.add_primary()
+    second.program.stop()
+    if not fault:
+        stays(cluster.agrees, 4, "the daemon misses several slot maps")
+    holder.acquire(key, lease=MAX_LEASE)
+    first.kill()
+    cluster.move(cluster.slot_of(key), target)
+    until(cluster.agrees, TIMEOUT, "all nodes know of the move")
+    if fault == "restart":
+        cluster.restart(target)
+    elif fault == "flush":
+        cluster.ask(target, "FLUSHALL")
+    second.program.go_on()
+    assert first_decision(rival, key) == decision
+
+
 def test_the_first_slot_of_a_new_node_keeps_its_lock_while_it_stays_open(cluster, start, stack):
     key = cluster.key_at(cluster.servers[0])
     slot = cluster.slot_of(key)

@@ -22,11 +22,10 @@ class NewPrimary : public testing::Test {
     return {first, last, {id, {id, 7000}}};
   }
 
-  bool ByMigration(std::vector<SlotMap::Range> ranges, absl::Duration gap = absl::Seconds(1)) {
-    return recovery_.GotSlotsByMigration("new", {std::move(ranges), {}}, BootTime() + gap);
+  bool ByMigration(std::vector<SlotMap::Range> ranges) {
+    return recovery_.GotSlotsByMigration("new", {std::move(ranges), {}});
   }
 
- private:
   ClusterTopology topology_;
   ClusterRecovery recovery_{&topology_, absl::Seconds(60), /*no_grace=*/false};
 };
@@ -44,9 +43,13 @@ TEST_F(NewPrimary, DidNotGetUnassignedSlotsByMigration) {
   EXPECT_FALSE(ByMigration({Slots(0, 99, "a"), Slots(100, 199, "b"), Slots(200, 200, "new")}));
 }
 
-TEST_F(NewPrimary, MayHaveLostDataInALongGapBetweenMaps) {
-  EXPECT_FALSE(ByMigration({Slots(0, 49, "a"), Slots(50, 99, "new"), Slots(100, 199, "b")},
-                           absl::Seconds(10)));
+TEST_F(NewPrimary, WasUnusedAtTheOlderOfTheLastMapAndEachPrimarysLastPoll) {
+  const BootTime mapped_at = BootTime() + absl::Seconds(10);
+  topology_.AssignSlots({{Slots(0, 99, "a"), Slots(100, 199, "b")}, {}, mapped_at});
+  topology_.WithId("a")->activity.asked_at = mapped_at + absl::Seconds(1);
+  EXPECT_EQ(topology_.CompleteAt(), mapped_at);
+  topology_.WithId("b")->activity.asked_at = mapped_at - absl::Seconds(1);
+  EXPECT_EQ(topology_.CompleteAt(), mapped_at - absl::Seconds(1));
 }
 
 }  // namespace

@@ -43,6 +43,16 @@ TEST(NodeHistory, ARestartIsNotOlderThanThePreviousProcessesLastResponse) {
   EXPECT_FALSE(history.misdates_restart());
 }
 
+TEST(NodeHistory, DatesAStartByTheEndOfItsSecond) {
+  ServerInfo server;
+  ParseInfo("second_repl_offset:-1\r\nserver_time_usec:77250000\r\nuptime_in_seconds:3\r\n",
+            &server);
+  NodeHistory history;
+  history.OnHandshake(server, AfterBoot(100));
+  EXPECT_FALSE(history.MayHaveLostDataSince(AfterBoot(100) - absl::Milliseconds(2250)));
+  EXPECT_TRUE(history.MayHaveLostDataSince(AfterBoot(100) - absl::Milliseconds(2251)));
+}
+
 TEST(NodeHistory, FollowsANodeToAnotherAddress) {
   NodeHistory former;
   Connect(former, "first", 100, 500);

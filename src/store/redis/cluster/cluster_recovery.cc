@@ -43,11 +43,9 @@ void ClusterRecovery::BeginMap(BootTime now) {
   if (has_map() && now - *mapped_at_ > kMaxMapGap) lost_at_ = LostAt(now);
 }
 
-// A failover leaves the former primary without slots. In a long gap, the node may also have got
-// slots and lost their data.
-bool ClusterRecovery::GotSlotsByMigration(const std::string& id, const SlotMap& map,
-                                          BootTime now) const {
-  if (!mapped_at_.has_value() || now - *mapped_at_ > kMaxMapGap) return false;
+// A failover leaves the former primary without slots.
+bool ClusterRecovery::GotSlotsByMigration(const std::string& id, const SlotMap& map) const {
+  if (!has_map()) return false;
   absl::flat_hash_set<absl::string_view> with_slots;
   for (const SlotMap::Range& range : map.ranges) with_slots.insert(range.primary.id);
   const auto remains = [&](const NodeState* source) {

@@ -91,7 +91,7 @@ class ClusterRecovery {
   [[nodiscard]] Effects EndMap(std::vector<NodeState*> primaries, BootTime now);
   // Before EndMap(), for a primary that is new in `map`. A restart removes the traces of a
   // promotion from the server, so only the maps can tell.
-  bool GotSlotsByMigration(const std::string& id, const SlotMap& map, BootTime now) const;
+  bool GotSlotsByMigration(const std::string& id, const SlotMap& map) const;
   // The slot's requests go to `to` from now on. `from` is null if no node had it.
   void OnSlotMoved(int slot, NodeState* from, NodeState& to, BootTime now);
   // For each copy of the layout record, once all nodes were tried, and after the last one.

@@ -95,7 +95,7 @@ void ClusterStore::OnMap(const SlotMap& map) {
   recovery_.BeginMap(now);
   for (const SlotMap::Range& range : map.ranges) {
     if (NodeState* const node = AddNode(range.primary)) {
-      node->past_unknown = !recovery_.GotSlotsByMigration(range.primary.id, map, now);
+      if (!recovery_.GotSlotsByMigration(range.primary.id, map)) node->unused_at.reset();
     }
   }
   std::vector<NodeState*> primaries = topology_.AssignSlots(map);
@@ -118,6 +118,7 @@ NodeState* ClusterStore::AddNode(const NodePlace& place) {
   url.node = place.id;
   auto node = std::make_shared<ClusterNode>(options_, place, url, loop_, this);
   node->joined = known_ids_.insert(place.id).second && up_;
+  if (node->joined) node->unused_at = topology_.CompleteAt();
   if (const NodeState* const former = topology_.WithId(place.id)) {
     node->history.Follow(former->history);
   }

@@ -29,6 +29,7 @@ absl::string_view ValueOf(absl::string_view info, absl::string_view name) {
 MapKeeper::MapKeeper(const RedisUrl& url, Connection::Options options, uv_loop_t* loop,
                      const Clock& clock, OnMap on_map, OnNone on_none)
     : url_(url),
+      clock_(clock),
       on_map_(std::move(on_map)),
       on_none_(std::move(on_none)),
       servers_(url.seeds),
@@ -69,15 +70,19 @@ void MapKeeper::Ask() {
     cluster_is_ok_ = ValueOf(info, "cluster_state") == "ok";
     if (!absl::SimpleAtoi(ValueOf(info, "cluster_current_epoch"), &epoch_)) epoch_ = 0;
   });
-  connection_.Call({"CLUSTER", "SLOTS"}, [this](const redisReply* reply) {
+  const bool asked = connection_.Call({"CLUSTER", "SLOTS"}, [this](const redisReply* reply) {
+    --unanswered_;
     if (reply != nullptr) OnSlots(*reply);
   });
+  // A server that has stalled may answer all requests with what it knew at the first.
+  if (asked && unanswered_++ == 0) asked_at_ = clock_.Now();
   connection_.Flush();
 }
 
 void MapKeeper::OnSlots(const redisReply& reply) {
   const RedisUrl& server = connection_.server();
   SlotMap map;
+  map.asked_at = asked_at_;
   if (IsError(&reply)) return connection_.Break(WhyUnfit("CLUSTER SLOTS", TextOf(&reply)));
   if (!ParseSlotMap(reply, {server.host, server.port}, &map)) {
     return connection_.Break(absl::StrCat("cannot parse the slot map of ", server.Describe()));

@@ -43,6 +43,7 @@ class MapKeeper final : private Connection::Owner {
   void LearnServers(const SlotMap& map);
 
   const RedisUrl url_;
+  const Clock& clock_;
   const OnMap on_map_;
   const OnNone on_none_;
   std::vector<RedisAddress> servers_;  // to ask
@@ -50,6 +51,8 @@ class MapKeeper final : private Connection::Owner {
   size_t failures_ = 0;                // how many servers have failed in a row
   Connection connection_;
   UvTimer timer_;
+  size_t unanswered_ = 0;  // requests for the map
+  BootTime asked_at_;
   bool soon_ = false;  // RefreshSoon() has scheduled a read
   // The cluster's state and epoch according to the current server, and the epoch of the last map.
   bool cluster_is_ok_ = false;

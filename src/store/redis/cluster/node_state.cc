@@ -14,6 +14,11 @@ bool NodeHistory::IsSame(const ServerInfo& server) const {
   return run_id_.empty() || with_run_id.NodeIncarnation() == incarnation_;
 }
 
+bool NodeHistory::MayHaveLostDataSince(BootTime time) const {
+  const bool was_flushed = losses_.find_first_of("123456789") != std::string::npos;
+  return started_by_ > time || promoted_ || was_flushed || versions_ > 1;
+}
+
 void NodeHistory::OnHandshake(const ServerInfo& server, BootTime now) {
   const bool same = !incarnation_.empty() && server.run_id == run_id_ && IsSame(server);
   hides_an_id_ = server.hides_an_id();
@@ -25,6 +30,7 @@ void NodeHistory::OnHandshake(const ServerInfo& server, BootTime now) {
   run_id_ = server.run_id;
   incarnation_ = server.NodeIncarnation();
   promoted_ = server.was_promoted();
+  started_by_ = now - server.LeastAge();
   losses_.clear();
   intact_since_ = now;
 }

@@ -54,9 +54,9 @@ class NodeHistory {
   // Whether the server dates its restart before the last response of its previous process. Then its
   // clock has stepped forward since it started, and stored grace periods may have ended early.
   bool misdates_restart() const { return misdates_restart_; }
-  // Whether it has changed its incarnation or lost data since this daemon first saw it. If it hides
-  // an id, every reconnect counts as a change.
-  bool has_changed() const { return versions_ > 1; }
+  // Whether it may have lost data after `time`, which is before the first handshake. Promotions and
+  // flushes have no date, so each counts. So does every reconnect, if it hides an id.
+  bool MayHaveLostDataSince(BootTime time) const;
   // Whether the record was read on this server, and shows only daemons with shard registries.
   bool all_daemons_register() const { return !losses_.empty() && !unregistered_; }
 
@@ -75,6 +75,7 @@ class NodeHistory {
   bool promoted_ = false;
   bool unregistered_ = false;
   std::string losses_;
+  std::optional<BootTime> started_by_;
   BootTime intact_since_;
   BootTime unverified_at_;
   uint32_t versions_ = 0;  // how many incarnations and data losses this daemon has seen
@@ -97,20 +98,21 @@ struct NodeState {
   NodeState(NodePlace at, std::string described)
       : place(std::move(at)), description(std::move(described)) {}
 
-  // Whether the node got its first slots after this daemon had started, was never promoted, and has
-  // not changed since. Such a node cannot have lost any of its slots' data.
+  // Whether this daemon knows of a time when the node had no slots' data, and it has lost nothing
+  // since. Its start is then no reason for a grace period.
   bool is_fresh() const {
-    return joined && !past_unknown && !history.was_promoted() && !history.has_changed();
+    return unused_at.has_value() && !history.MayHaveLostDataSince(*unused_at);
   }
   bool is_out_of_service() const { return was_tried && !up; }
 
   const NodePlace place;
   const std::string description;  // for the log
   bool up = false;
-  bool was_tried = false;     // the first attempt to connect is over
-  bool joined = false;        // its id first appeared while the store was up
-  bool past_unknown = false;  // it appeared with slots, which may not have come by migration
-  bool dropped = false;       // from the topology; it is about to be deleted
+  bool was_tried = false;  // the first attempt to connect is over
+  bool joined = false;     // its id first appeared while the store was up
+  bool dropped = false;    // from the topology; it is about to be deleted
+  // When it had no slot yet, and was the target of no migration. Unset: not known.
+  std::optional<BootTime> unused_at;
   NodeHistory history;
   SlotActivity activity;
 

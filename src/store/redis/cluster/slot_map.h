@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "absl/strings/string_view.h"
+#include "src/base/clock.h"
 #include "src/store/redis/net/redis_url.h"
 
 struct redisReply;
@@ -31,6 +32,7 @@ struct SlotMap {
   };
   std::vector<Range> ranges;
   std::vector<RedisAddress> replicas;  // they can be asked for the map too
+  BootTime asked_at = {};              // the map is no older
 };
 
 // Parses the response to CLUSTER SLOTS; false if it is malformed. A server that does not know its

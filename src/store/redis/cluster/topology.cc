@@ -22,6 +22,7 @@ std::string ClusterTopology::KeyOf(const NodePlace& place) {
 }
 
 std::vector<NodeState*> ClusterTopology::AssignSlots(const SlotMap& map) {
+  map_asked_at_ = map.asked_at;
   std::vector<NodeState*> primaries(kHashSlots);
   for (const auto& [first, last, place] : map.ranges) {
     std::fill(primaries.begin() + first, primaries.begin() + last + 1,
@@ -93,6 +94,15 @@ NodeState* ClusterTopology::WithId(const std::string& id) const {
     if (node->place.id == id && (found == nullptr || node->slots > 0)) found = node.get();
   }
   return found;
+}
+
+BootTime ClusterTopology::CompleteAt() const {
+  BootTime at = map_asked_at_;
+  for (const auto& [key, node] : nodes) {
+    const BootTime polled_at = node->activity.asked_at;
+    if (node->slots > 0 && polled_at != BootTime()) at = std::min(at, polled_at);
+  }
+  return at;
 }
 
 }  // namespace holdfast::redis

@@ -54,9 +54,12 @@ class ClusterTopology {
   // The node with this id. If the id is known at several addresses, it is the one that has slots.
   // Null if there is none.
   NodeState* WithId(const std::string& id) const;
+  // A time at which only known nodes had slots, or were targets of migrations.
+  BootTime CompleteAt() const;
 
  private:
   std::vector<Route> routes_ = std::vector<Route>(kHashSlots);
+  BootTime map_asked_at_;
 };
 
 }  // namespace holdfast::redis

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "src/store/redis/net/server_info.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/ascii.h"
@@ -41,6 +42,11 @@ bool NamesReplica(absl::string_view field) {
 }
 
 }  // namespace
+
+absl::Duration ServerInfo::LeastAge() const {
+  const absl::Duration whole = uptime.value_or(absl::ZeroDuration()) - absl::Seconds(1);
+  return std::max(whole + absl::Microseconds(time_micros) % absl::Seconds(1), absl::ZeroDuration());
+}
 
 std::string ServerInfo::Incarnation() const {
   return absl::StrCat(run_id.empty() ? kHiddenRunId : run_id, ":", repl_id);
@@ -83,6 +89,8 @@ void ParseInfo(absl::string_view text, ServerInfo* info) {
     } else if (field.first == "uptime_in_seconds") {
       uint32_t seconds = 0;
       if (absl::SimpleAtoi(field.second, &seconds)) info->uptime = absl::Seconds(seconds);
+    } else if (field.first == "server_time_usec") {
+      if (!absl::SimpleAtoi(field.second, &info->time_micros)) info->time_micros = 0;
     } else if (field.first == "master_repl_offset") {
       if (!absl::SimpleAtoi(field.second, &info->offset)) info->offset = 0;
     } else if (field.first == "arch_bits") {

@@ -37,7 +37,10 @@ struct ServerInfo {
   std::vector<Replica> replicas;
   size_t connected_replicas = 0;  // a proxy may count them without listing them
   std::optional<absl::Duration> uptime;
+  int64_t time_micros = 0;  // since 1970; 0: not reported
 
+  // A lower bound of the process's age. `uptime` is the difference of two times in whole seconds.
+  absl::Duration LeastAge() const;
   // Identifies one lifetime of a primary's data. A restart or a promotion begins a new one, unless
   // the server hides its ids.
   std::string Incarnation() const;
