@@ -52,6 +52,8 @@ class Scenario {
   void PromoteAny(size_t shard);
   void RestartLater(Server& server);
   void StartDaemonThatKnowsNoSlot();
+  // Moves a shard's slots at once, except that many. Returns those.
+  std::vector<int> MoveSlots(size_t from, size_t to, size_t except);
   void BeginMigration(int slot, size_t target_shard);
   void StepMigration(int slot, size_t target_shard);
 
@@ -81,6 +83,7 @@ class Scenario {
   void RestartReplica();
   void FlushScripts() { servers_.PrimaryOf(AnyShard()).scripts.clear(); }
   void AddShardThatLosesData();
+  void RollBackNewShard();
   void MigrateSlot();
   void ReassignSlots();
   void DrainAll();

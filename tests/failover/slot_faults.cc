@@ -9,11 +9,60 @@
 #include "tests/failover/scenario.h"
 
 namespace holdfast::failover {
+namespace {
+
+constexpr size_t kSlotsThatStay = 100;
+
+}  // namespace
 
 int Scenario::AnySlot() {
   const auto& in_use = checker_.InUse();
   if (in_use.empty()) return static_cast<int>(world_.Below(redis::kHashSlots));
   return redis::KeyLayout("holdfast:", 0, "any").SlotOf(world_.Pick(in_use)->acquire.hold.name);
+}
+
+std::vector<int> Scenario::MoveSlots(size_t from, size_t to, size_t except) {
+  Server& source = servers_.PrimaryOf(from);
+  Server& target = servers_.PrimaryOf(to);
+  world_.Note("* slots move from ", source.host, " to ", target.host);
+  std::vector<int> left;
+  for (int slot = 0; slot < redis::kHashSlots; ++slot) {
+    if (servers_.OwnerOf(slot) != from) continue;
+    if (left.size() < except) {
+      left.push_back(slot);
+    } else {
+      for (const auto& key : source.data.KeysOf(slot)) source.data.MoveTo(key, &target.data);
+      servers_.OwnerOf(slot) = to;
+    }
+  }
+  ++source.calls["migrate"];
+  for (Server* server : {&source, &target}) servers_.OnWrite(*server);
+  return left;
+}
+
+// Slots go to a new shard and return without their data, all while one daemon is paused.
+void Scenario::RollBackNewShard() {
+  world_.Count("rollback of a new shard");
+  const size_t home = AnyShard();
+  const size_t added = servers_.AddShard(replicas_);
+  removed_shards_.insert(added);
+  world_.Run(absl::Seconds(4));
+  StartDaemon();
+  world_.Run(world_.Millis(100, 200));
+  daemons_.back()->process().Pause(absl::Seconds(5));
+  MoveSlots(home, added, kSlotsThatStay);
+  world_.Run(absl::Seconds(2));
+  for (const auto& daemon : daemons_) {
+    if (daemon == daemons_.back()) continue;
+    daemon->AbandonLocks();  // so that no request opens their slots
+    daemon->Drain();
+  }
+  Server& detour = servers_.PrimaryOf(added);
+  detour.data = {};
+  ++detour.calls["flushall"];
+  MoveSlots(added, home, 0);
+  world_.Run(max_lease_);
+  for (const auto& daemon : daemons_) daemon->Undrain();
 }
 
 // It gets most of another shard's slots, and loses their data before any daemon has seen it.
@@ -24,18 +73,8 @@ void Scenario::AddShardThatLosesData() {
   world_.Run(world_.Millis(2000, 6000));
   StartDaemonThatKnowsNoSlot();
   if (world_.Chance(30)) daemons_.back()->process().Pause(world_.Millis(500, 2000));
-  Server& source = servers_.PrimaryOf(source_shard);
+  const std::vector<int> left = MoveSlots(source_shard, added, kSlotsThatStay);
   Server& target = servers_.PrimaryOf(added);
-  std::vector<int> slots;
-  for (int slot = 0; slot < redis::kHashSlots; ++slot) {
-    if (servers_.OwnerOf(slot) == source_shard) slots.push_back(slot);
-  }
-  constexpr size_t kSlotsThatStay = 100;
-  for (size_t i = kSlotsThatStay; i < slots.size(); ++i) {
-    for (const auto& key : source.data.KeysOf(slots[i])) source.data.MoveTo(key, &target.data);
-    servers_.OwnerOf(slots[i]) = added;
-  }
-  ++source.calls["migrate"];
   if (world_.Chance(50)) {
     servers_.Kill(target);
     servers_.Restart(target, {});
@@ -43,9 +82,9 @@ void Scenario::AddShardThatLosesData() {
     target.data = {};
     ++target.calls["flushall"];
   }
-  for (Server* server : {&source, &target}) servers_.OnWrite(*server);
+  servers_.OnWrite(target);
   // A daemon may then first see the node as the target of a migration.
-  if (world_.Chance(50)) BeginMigration(slots.front(), added);
+  if (world_.Chance(50)) BeginMigration(left.front(), added);
   world_.Run(max_lease_);
 }
 

@@ -224,6 +224,7 @@ REMOVED_RULES = [
     ("reassigned-slots", CLUSTER, [
         ("cluster_recovery.cc", "LostInMove(move, lost_at))", "LostInMove(move, lost_at); lost && history_.SeenFor(slot))")]),
     ("restarted-new-node", CLUSTER, [("node_state.cc", "started_by_ > time || ", "")]),
+    ("postponed-opening", CLUSTER, [("slot_gate.cc", "At(number).postponed = true;", "")]),
     ("flushed-new-node", CLUSTER, [("node_state.cc", " || was_flushed", "")]),
     ("misdated-restart", CLUSTER, [("node_state.cc", "= since < restarted_after_;", "= false;")]),
     # A daemon that stops cleanly is waited for if it has yet to reclaim its locks.

@@ -135,6 +135,25 @@ def test_a_node_whose_arrival_a_daemon_missed_pauses_only_if_it_has_lost_data(cl
     assert first_decision(rival, key) == decision
 
 
+def test_a_daemon_stores_the_grace_period_of_a_moved_slot_for_one_that_missed_the_move(cluster, start):
+    home = cluster.servers[0]
+    key = cluster.key_at(home)
+    slot = cluster.slot_of(key)
+    (first, holder), (second, rival) = start(), start()
+    detour = cluster.add_primary()
+    second.program.stop()
+    cluster.move(slot, detour)
+    holder.acquire(key, lease=MAX_LEASE, wait=MAX_LEASE)
+    first.program.stop()
+    cluster.ask(detour, "FLUSHALL")
+    cluster.move(slot, home)
+    cluster.ask(detour, "CLIENT PAUSE", 1500)  # the daemon has to wait for its poll of that node
+    first.program.go_on()
+    until(lambda: cluster.ask(home, "CLUSTER COUNTKEYSINSLOT", slot), TIMEOUT, "the slot is opened without a request")
+    second.program.go_on()
+    assert first_decision(rival, key) == "GRACE_PERIOD"
+
+
 def test_the_first_slot_of_a_new_node_keeps_its_lock_while_it_stays_open(cluster, start, stack):
     key = cluster.key_at(cluster.servers[0])
     slot = cluster.slot_of(key)

@@ -315,7 +315,7 @@ void ClusterNode::SendOpenSlot(int slot) {
   const ClusterRecovery::SlotPast past = PastOf(slot);
   if (past.moved_at.has_value() && !cluster_.recovery().KnowsSources(clock_.Now())) {
     cluster_.Apply(cluster_.recovery().PollSources());
-    return gate_.NotOpened(slot, SlotGate::Why::kMoving);
+    return gate_.PostponeOpening(slot);
   }
   const bool known = !open_slot_sha_.empty();
   connection_.Call({known ? "EVALSHA" : "EVAL", known ? open_slot_sha_ : scripts_.open_slot_text(),

@@ -106,6 +106,11 @@ void SlotGate::NotOpened(int number, Why why) {
   Advance(number);
 }
 
+void SlotGate::PostponeOpening(int number) {
+  At(number).postponed = true;
+  NotOpened(number, Why::kMoving);
+}
+
 SlotGate::Commands SlotGate::TakeWaiting(int number) {
   Slot& slot = At(number);
   slot.opening = false;
@@ -138,7 +143,8 @@ void SlotGate::Advance(int number) {
     return host_.HandOver(number, std::move(all));
   }
   if (slot.pauses) return;
-  if (slot.refused.empty() && slot.waiting.empty()) {
+  const bool owes_opening = std::exchange(slot.postponed, false) && slot.marker.empty();
+  if (!owes_opening && slot.refused.empty() && slot.waiting.empty()) {
     slot.pause = absl::ZeroDuration();  // so that the next caller gets the whole timeout
     return;
   }

@@ -68,6 +68,9 @@ class SlotGate {
   void Open(int slot);
   void Opened(int slot, std::string marker);
   void NotOpened(int slot, Why why);
+  // The host cannot open it yet. It is asked again even if no call waits, because a daemon that has
+  // missed the slot's move relies on the stored grace period.
+  void PostponeOpening(int slot);
   // Applies TakeLockOnly() to the calls that wait for the slot to be opened.
   std::vector<StoreRequest> TakeWaitingLockOnly(int slot);
   // Opening has failed for another reason. Removes all calls, which the host has to fail.
@@ -94,6 +97,7 @@ class SlotGate {
     const KeyLayout layout;
     std::string marker;  // empty: not known
     bool opening = false;
+    bool postponed = false;
     std::optional<Why> pauses;  // kMoving or kDown: the calls are retried later
     bool elsewhere = false;
     size_t in_flight = 0;
