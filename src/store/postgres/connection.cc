@@ -16,6 +16,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "src/base/clock.h"
+#include "src/store/postgres/password_file.h"
 #include "src/store/url.h"
 
 namespace holdfast::postgres {
@@ -93,15 +94,6 @@ PGconn* Connect(const Parameters& parameters, decltype(&PQconnectdbParams) conne
   keywords.push_back(nullptr);
   values.push_back(nullptr);
   return connect(keywords.data(), values.data(), /*expand_dbname=*/0);
-}
-
-// From the password file. libpq reads that before it rejects the address, so nothing is sent.
-std::string PasswordOfLocalhost(Parameters parameters) {
-  parameters["host"] = "localhost";
-  parameters["hostaddr"] = "none";
-  const std::unique_ptr<PGconn, decltype(&PQfinish)> unused(
-      Connect(parameters, PQconnectStartParams), PQfinish);
-  return std::string(absl::NullSafeStringView(PQpass(unused.get())));
 }
 
 // Only for looking up the address, which may be in the service file. libpq reads that before it
@@ -202,15 +194,10 @@ absl::StatusOr<std::unique_ptr<Connection>> Connection::Open(const Parameters& p
   std::call_once(once, PQsetSSLKeyPassHook_OpenSSL, PQdefaultSSLKeyPassHook_OpenSSL);
   PGconn* const opened = Connect(parameters, PQconnectdbParams);
   auto connection = std::make_unique<Connection>(opened);
-  // libpq takes a socket for localhost only in its own default folder, which differs between
-  // builds. Elsewhere it finds no password, or that of a later line with a wildcard.
-  const bool lacks_password =
-      PQconnectionNeedsPassword(opened) != 0 ||
-      absl::StrContains(PQerrorMessage(opened), "password retrieved from file");
-  if (lacks_password && absl::StartsWith(PQhost(opened), "/")) {
-    Parameters local = parameters;
-    const std::string& password = local["password"] = PasswordOfLocalhost(parameters);
-    if (!password.empty() && password != PQpass(opened)) return Open(local);
+  if (const std::optional<std::string> password = OtherPasswordOfSocket(opened)) {
+    Parameters again = parameters;
+    again["password"] = *password;
+    return Open(again);
   }
   if (PQstatus(opened) != CONNECTION_OK || PQsetnonblocking(opened, 1) != 0) {
     const absl::Status why = connection->WhyBroken();

@@ -374,16 +374,41 @@ def test_behind_pgbouncer_waiters_poll_and_no_session_state_is_left(server, sche
                           "('application_name', 'client_encoding', 'DateStyle', 'TimeZone', 'transaction_isolation')") == []
 
 
-@pytest.mark.parametrize("host, rest", [("localhost", ""), ("localhost", "*:*:*:*:other"), ("the socket's folder", "*:*:*:*:other")])
-def test_the_password_file_names_a_socket_in_either_way(stack, folder, host, rest):
-    server = stack.enter_context(PostgresServer())
-    server.sql("CREATE ROLE locks LOGIN SUPERUSER PASSWORD 'secret'")
-    server.sql("ALTER SYSTEM SET unix_socket_directories = %s", str(server.folder))
-    (server.data / "pg_hba.conf").write_text("local all all md5\nhost all holdfast 127.0.0.1/32 trust\n")
-    server.shut_down()
-    server.start()
+@pytest.fixture(scope="module")
+def server_with_password():
+    """Its sockets are in its own folder and in /tmp."""
+    with PostgresServer() as server:
+        server.sql("CREATE ROLE locks LOGIN SUPERUSER PASSWORD %s", "se:cr\\et")
+        server.sql("ALTER SYSTEM SET unix_socket_directories = %s, '/tmp'", str(server.folder))
+        (server.data / "pg_hba.conf").write_text("local all all md5\nhost all holdfast 127.0.0.1/32 trust\n")
+        server.shut_down()
+        server.start()
+        yield server
+
+
+def check_with_password_file(server, folder, socket_folder, text, mode=0o600):
     passfile = pathlib.Path(folder, "pgpass")
-    passfile.write_text(f"{host if host == 'localhost' else server.folder}:{server.port}:postgres:locks:secret\n{rest}\n")
-    passfile.chmod(0o600)
-    _, client = start(stack, f"postgresql://locks@:{server.port}/postgres?host={server.folder}", env={"PGPASSFILE": str(passfile)})
-    assert client.is_granted("k")
+    passfile.write_text(text)
+    passfile.chmod(mode)
+    mounted = ["unshare", "--map-root-user", "--mount", "sh", "-c", 'mount --bind /tmp "$0" && exec "$@"', socket_folder]
+    return subprocess.run([*(mounted if socket_folder == "/var/run/postgresql" else []), f"{BIN}/holdfastd", "--check-store", "--startup-wait=2s",
+                           f"--store=postgresql://locks@:{server.port}/postgres?host={socket_folder}"],
+                          env={**os.environ, "PGPASSFILE": str(passfile)}, capture_output=True, text=True, check=False, timeout=60)
+
+
+# libpq treats its default folder differently. That is /tmp in the release, and /var/run/postgresql in Debian's build.
+@pytest.mark.parametrize("socket_folder", ["{own}", "/tmp", "/var/run/postgresql"])
+@pytest.mark.parametrize("host", ["localhost", "{socket_folder}"])
+@pytest.mark.parametrize("rest", ["", "*:*:*:*:other"])
+def test_the_password_file_names_a_socket_in_either_way(server_with_password, folder, socket_folder, host, rest):
+    socket_folder = socket_folder.format(own=server_with_password.folder)
+    host = host.format(socket_folder=socket_folder)
+    text = f"{host}:*:*:stranger:wrong\r\n{host}:{server_with_password.port}:*:locks:se\\:cr\\\\et\r\n{rest}"
+    done = check_with_password_file(server_with_password, folder, socket_folder, text)
+    assert done.returncode == 0, done.stderr
+
+
+def test_a_password_file_that_others_can_read_is_ignored(server_with_password, folder):
+    done = check_with_password_file(server_with_password, folder, server_with_password.folder, "localhost:*:*:*:se\\:cr\\\\et", mode=0o644)
+    assert done.returncode != 0
+    assert "no password supplied" in done.stdout + done.stderr
