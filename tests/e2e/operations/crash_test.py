@@ -24,6 +24,9 @@ def test_a_crash_logs_the_signal_the_version_and_a_stack_trace(folder, name):
     assert f"{subprocess.check_output([f'{BIN}/holdfastd', '--version'], text=True).strip()} has crashed" in log
     symbols = os.environ.get("HOLDFAST_SYMBOLS", f"{BIN}/holdfastd")
     assert "\nmain at " in subprocess.check_output([ROOT / "scripts/symbolize", symbols], input=log, text=True)
+    mismatch = subprocess.run([ROOT / "scripts/symbolize", f"{BIN}/holdfast"], input=log, text=True, capture_output=True, check=False)
+    assert mismatch.returncode == 65
+    assert "does not have the symbols of the build that crashed" in mismatch.stderr
 
 
 def test_process_1_does_not_survive_its_crash_report(folder):
