@@ -70,10 +70,11 @@ def falling_tokens(uses):
 
 
 def readers_tokens(uses, forward_steps):
-    """Readers that hold a key together have one token, unless a clock step has ended the earlier hold before its client could notice."""
+    """Readers that hold a key together have one token, unless a clock step has ended the earlier hold before its client could notice.
+    Each step is a span, because a slot moves at some time during its operation."""
     for of_key in _by_key(uses):
         for earlier, later in itertools.combinations([use for use in of_key if use.shared and not use.loss], 2):
-            stepped = any(earlier.sent < step < later.began + _NOTICING for step in forward_steps)
+            stepped = any(earlier.sent < last and first < later.began + _NOTICING for first, last in forward_steps)
             if later.began < earlier.ended and earlier.token != later.token and not stepped:
                 yield "token", later.began, f"{later.key} was read by {_name(earlier)} together with {_name(later)}"
                 break

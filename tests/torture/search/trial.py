@@ -194,7 +194,7 @@ def run(topology, seed, sequence, *, sticky, only, light, lease, older):
                                             hazard.removals + hazard.moves[tag], hazard.skewed_at, has_ledger,
                                             store.splits_of(tag, store_steps) if has_ledger else [])
         if not store.wiped_at and not isinstance(store, Redlock):  # where a reader in doubt gets a greater one
-            result.faults += judge.readers_tokens(uses, forward_steps)
+            result.faults += judge.readers_tokens(uses, [*((step, step) for step in hazard.forward_steps), *hazard.moves[tag]])
     result.faults += [*judge.long_pauses(load.uses, end, max_lease + hazard.lateness, disturbances), *judge.revivals(load.revived)]
     if not store.wiped_at:
         result.faults += judge.falling_tokens(load.uses)
