@@ -140,7 +140,7 @@ class GraceStore final : public Store {
   }
   std::string Describe() const override { return "grace:"; }
   void Stop() override {}
-  void EndGrace() { ends_ = true; }
+  void EndGrace() override { ends_ = true; }
 
  private:
   void Report(StoreEvent::Kind kind, absl::Duration remaining) {
