@@ -17,7 +17,7 @@ from framework.workers import Workers
 from framework.zookeeper_group import ZooKeeperGroup
 
 LEASE = 3
-LONGER = 15  # than the servers take to agree on another leader, on a busy machine
+ELECTION = 30  # at most. ZooKeeper can elect the dead leader first, and tries again after its initLimit of 10 s
 
 
 @pytest.fixture(scope="module", params=[ZooKeeperGroup, EtcdGroup], ids=lambda group: group.scheme)
@@ -52,7 +52,8 @@ def test_two_daemons_hand_a_key_over(group, daemon, client):
 
 
 def test_the_death_of_the_leader_costs_nobody_his_keys(group):
-    with Daemon(group.url, f"--max-lease={LONGER}s") as daemon, RawSession(daemon.address, lease=LONGER) as session:
+    lease = 2 * ELECTION
+    with Daemon(group.url, f"--max-lease={lease}s") as daemon, RawSession(daemon.address, lease=lease) as session:
         hold = session.acquire("steady", max_hold=0)
         workers = Workers(daemon.address)
         try:
@@ -60,12 +61,15 @@ def test_the_death_of_the_leader_costs_nobody_his_keys(group):
             leader = group.leader()
             group.kill(leader)
             killed = boot_now()
-            until(lambda: len(workers.grants_after(killed)) > 10, 30, "grants go on")
+            until(lambda: len(workers.grants_after(killed)) > 10, ELECTION, "grants go on")
             group.start_again(leader)
         finally:
             workers.stop()
         assert not workers.witness.faults
         assert hold.is_valid()
+        with UnaryClient(daemon.address) as client:
+            assert [holder.hold_id for holder in client.inspect("steady").holders] == [hold.hold_id]
+        session.release(hold)
 
 
 def test_without_a_majority_it_says_so_and_recovers(group, daemon, client):
