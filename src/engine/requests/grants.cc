@@ -137,6 +137,7 @@ void Grants::Undo(Key& key, const KeyRequest& request) {
 
 void Grants::OnGranted(Key& key, const KeyRequest& request, const Granted& granted) {
   const AcquireAttempt& attempt = *request.attempt();
+  shared_queue_.CountHandoff(key, granted);
   if (attempt.waiter == nullptr) {
     if (attempt.kind != AttemptKind::kReplay && MayBeOurs(request, granted)) Undo(key, request);
     return;

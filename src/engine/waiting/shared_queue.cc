@@ -92,8 +92,11 @@ void SharedQueue::NoteGranted(Waiter& waiter, const AcquireAttempt& attempt,
   }
   waiter.blocks_joiners = false;
   if (!waiter.key->reservation().to.empty()) waiter.key->mutable_reservation().to.clear();
-  // A re-entry does not count as a handoff.
+}
+
+void SharedQueue::CountHandoff(Key& key, const Granted& granted) {
   if (granted.replayed || granted.owner_count > 1) return;
+  SharedQueueState& state = key.mutable_shared_queue();
   if (!granted.others_first) {
     state.own_handoffs = 0;
   } else if (state.own_handoffs < limits::kMaxOwnHandoffs) {

@@ -30,6 +30,9 @@ class SharedQueue {
   void NoteEntered(Key& key, const AcquireAttempt& attempt);
   void NoteRefused(Waiter& waiter, const AcquireAttempt& attempt);
   void NoteGranted(Waiter& waiter, const AcquireAttempt& attempt, const Granted& granted);
+  // For every grant, even one that nobody receives: its undo hands the key on, as a release does.
+  // A replay or a re-entry does not count.
+  void CountHandoff(Key& key, const Granted& granted);
   // The waiter's grant is undone. A FIFO waiter's next attempt enters the queue at its old
   // position.
   static void NoteGaveWay(Waiter& waiter);

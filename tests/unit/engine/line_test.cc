@@ -91,6 +91,33 @@ TEST(Line, AHandoffIsCheckedUnlessARefusalHasShownTheNewHolder) {
   }
 }
 
+TEST(Line, GrantsThatComeAfterTheirWaitsDoNotKeepTheKeyFromOtherDaemons) {
+  EngineRig rig;
+  rig.Open(1, absl::Minutes(1));
+  AcquireOp other;
+  other.hold = {{"default", "k"}, kBob, "other-hold", ""};
+  other.lease = absl::Seconds(30);
+  other.op_id = "other-op";
+  other.attempt()->place = {"other-daemon", 0};
+  other.attempt()->queue = QueueAction::kDequeue;
+  Acquire waiting = rig.MakeAcquire("k");
+  waiting.wait = absl::Milliseconds(50);
+
+  rig.HoldUp();
+  uint64_t request = rig.Ask(1, waiting);
+  bool is_granted_elsewhere = false;
+  for (uint32_t round = 0; round <= limits::kMaxOwnHandoffs && !is_granted_elsewhere; ++round) {
+    rig.Pass(absl::Milliseconds(500));
+    ASSERT_EQ(rig.Answers(1, request), 1) << "the wait has not ended";
+    request = rig.Ask(1, waiting);
+    rig.LetGoRoundTrip();
+    is_granted_elsewhere =
+        std::holds_alternative<Granted>(rig.table().Apply({1, other}, rig.now()).result);
+    ASSERT_TRUE(round > 0 || !is_granted_elsewhere) << "the late grant was not made";
+  }
+  EXPECT_TRUE(is_granted_elsewhere);
+}
+
 TEST(Line, AnInnerReleaseHandsNothingOver) {
   EngineRig rig;
   rig.Open(1);
