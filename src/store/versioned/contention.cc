@@ -19,6 +19,8 @@ constexpr int kConflictsToStarve = 3;
 constexpr absl::Duration kTimeToStarve = absl::Milliseconds(100);
 // The write that is in flight fails, and the next one succeeds. The third is to spare.
 constexpr int kRoundTripsPerPause = 3;
+// What a batch may need after its wait: to starve, to ask for a pause, and to win it.
+constexpr int kRoundTripsToWin = 12;
 
 // Whether no client waits for the response.
 bool IsQueueUpkeep(const QueuedRequest& queued) {
@@ -34,32 +36,50 @@ bool ChangesOnlyQueue(const Contention::Write& write) {
          std::ranges::all_of(write.requests, IsQueueUpkeep);
 }
 
-bool CanWaitUntil(const Contention::Write& write, BootTime until, BootTime now) {
+bool IsDistant(const Contention::Write& write) {
+  return write.round_trip * kConflictsToStarve > kTimeToStarve;
+}
+
+// The shortest lease that runs while the batch waits, as of `since`. Zero if it must not wait.
+absl::Duration ShortestLease(const Contention::Write& write, BootTime since) {
   if (!write.daemon.empty() && write.before.record.has_value() &&
       write.before.record->reserved == write.daemon)
-    return false;
-  const absl::Duration least_lease = 4 * (until - now);
-  const auto outlasts = [&](const HoldRef& ref) {
+    return absl::ZeroDuration();
+  absl::Duration shortest = absl::InfiniteDuration();
+  const auto add = [&](const HoldRef& ref) {
     const table::HoldRecord* const hold = write.before.FindHold(ref.hold_id);
-    return hold == nullptr || hold->deadline - now > least_lease;
+    if (hold != nullptr) shortest = std::min(shortest, hold->deadline - since - write.lease_lag);
   };
-  return std::ranges::all_of(write.requests, [&](const QueuedRequest& queued) {
+  for (const QueuedRequest& queued : write.requests) {
     const auto& op = queued.request.op;
-    if (const auto* renew = std::get_if<RenewOp>(&op)) return outlasts(renew->hold);
-    if (const auto* release = std::get_if<ReleaseOp>(&op)) return outlasts(release->hold);
-    // A grant's lease counts from its request.
+    if (const auto* renew = std::get_if<RenewOp>(&op)) add(renew->hold);
+    if (const auto* release = std::get_if<ReleaseOp>(&op)) add(release->hold);
     const auto* const acquire = std::get_if<AcquireOp>(&op);
-    return acquire == nullptr || (!acquire->passes_grace() &&
-                                  (acquire->lease > least_lease ||
-                                   write.result.state.FindHold(acquire->hold.hold_id) == nullptr));
-  });
+    if (acquire == nullptr) continue;
+    if (acquire->passes_grace()) return absl::ZeroDuration();
+    // A grant's lease counts from its request.
+    if (write.result.state.FindHold(acquire->hold.hold_id) != nullptr)
+      shortest = std::min(shortest, acquire->lease);
+  }
+  return shortest;
 }
 
 }  // namespace
 
 Contention::Delay Contention::DelayOf(const Write& write, BootTime now, uint64_t random) {
-  if (const BootTime until = write.before.paused_until; now < until) {
-    return !is_starving() && CanWaitUntil(write, until, now) ? Delay{.until = until} : Delay{};
+  if (now < write.before.paused_until) {
+    delayed_since_ = std::min(delayed_since_, now);
+    if (is_starving()) return {};
+    // Waiting for one pause after another, it would take seconds to conflict often enough.
+    if (IsDistant(write) && conflicts_ > 0 &&
+        DelayedFor(now) >= kConflictsToStarve * write.round_trip) {
+      return {};
+    }
+    const absl::Duration spare =
+        ShortestLease(write, delayed_since_) - kRoundTripsToWin * write.round_trip;
+    const absl::Duration wait =
+        std::min(write.before.paused_until - now, spare / 4 - DelayedFor(now));
+    return wait > absl::ZeroDuration() ? Delay{.until = now + wait} : Delay{};
   }
   if (!ChangesOnlyQueue(write)) return {};
 
@@ -73,6 +93,7 @@ Contention::Delay Contention::DelayOf(const Write& write, BootTime now, uint64_t
   const bool backs_off = std::exchange(owes_backoff_, false) && !is_starving();
   if (!backs_off && !awaits_claim) return {};
   since_ = std::min(since_, now);
+  delayed_since_ = std::min(delayed_since_, now);
   const absl::Duration step = std::max(write.round_trip, absl::Milliseconds(1));
   const absl::Duration longest = std::min(step * (4 << std::min(backoffs_++, 5)), kLongestBackoff);
   backoff_until_ = now + longest * static_cast<int64_t>(1 + random % 64) / 64;
@@ -81,6 +102,7 @@ Contention::Delay Contention::DelayOf(const Write& write, BootTime now, uint64_t
 
 void Contention::NoteConflict(BootTime now) {
   since_ = std::min(since_, now);
+  delayed_since_ = std::min(delayed_since_, now);
   owes_backoff_ = ++conflicts_ >= kConflictsToBackOff;
 }
 
@@ -96,8 +118,8 @@ std::optional<absl::Duration> Contention::NoteWrite(const Write& write, BootTime
       conflicts >= kConflictsToStarve &&
       now - std::max(since_, asked_at_) >= kTimeToStarve * (ChangesOnlyQueue(write) ? 2 : 1);
   // A distant daemon would lose its turn in that many tries.
-  const bool is_late_claim = write.round_trip * kConflictsToStarve > kTimeToStarve &&
-                             !write.daemon.empty() && ClaimantOf(write.before, now) == write.daemon;
+  const bool is_late_claim =
+      IsDistant(write) && !write.daemon.empty() && ClaimantOf(write.before, now) == write.daemon;
   if (!starves && !is_late_claim) return std::nullopt;
   conflicts_when_asked_ = conflicts_;
   asked_at_ = now;

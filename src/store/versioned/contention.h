@@ -8,12 +8,14 @@
 //    waits while another daemon is about to claim the key.
 //  * A batch that keeps conflicting is starving, and asks for a pause (pause_requests.h).
 //  * During a pause, only starving batches are written, and those that cannot wait: a claim, a
-//    reclaim, and a request whose lease is short beside the pause. A pause that was too short is
-//    asked for again, and longer.
+//    reclaim, and one that has waited for a quarter of the lease that it can spare. A distant
+//    daemon's batch that has had a conflict begins no wait after three of its round trips.
+//  * A pause that was too short is asked for again, and longer.
 //
 // The rules only delay writes, so no lock depends on them. Daemons before 0.5.0 ignore a pause.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 
@@ -34,6 +36,8 @@ class Contention {
     bool is_fresh = false;     // `before` has just been read
     bool is_busy_key = false;
     absl::Duration round_trip;
+    // A holder counts its lease from its request, so it may end this much earlier than in `before`.
+    absl::Duration lease_lag;
   };
   // If neither field is set, the batch is written now.
   struct Delay {
@@ -47,12 +51,15 @@ class Contention {
   std::optional<absl::Duration> NoteWrite(const Write& write, BootTime now);
 
   int conflicts() const { return conflicts_; }
+  // The time since the first conflict or wait.
+  absl::Duration DelayedFor(BootTime now) const { return now - std::min(delayed_since_, now); }
 
  private:
   bool is_starving() const { return conflicts_when_asked_ > 0; }
 
   int conflicts_ = 0;
-  BootTime since_ = BootTime::Infinite();  // the first conflict or backoff
+  BootTime since_ = BootTime::Infinite();          // the first conflict or backoff
+  BootTime delayed_since_ = BootTime::Infinite();  // the same, or the first pause
   BootTime asked_at_;
   int conflicts_when_asked_ = 0;
   int writes_in_pauses_ = 0;

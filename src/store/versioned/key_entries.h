@@ -44,6 +44,7 @@ struct KeyEntry {
   BatchResult result;                  // of that batch; not valid until the service confirms it
   Moments result_moments;
   Contention contention;
+  absl::Duration lease_lag = {};       // the longest delay of a batch since `granted` was empty
   absl::Duration pause_to_write = {};  // another daemon has asked for it
   bool result_pauses = false;          // `result` begins that pause
   uint64_t versions_seen = 0;

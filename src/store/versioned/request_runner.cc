@@ -320,7 +320,8 @@ void RequestRunner::WriteOrDelay(KeyEntry& entry, bool fresh) {
                                 .daemon = heartbeats_.own(),
                                 .is_fresh = fresh,
                                 .is_busy_key = entry.versions_seen >= kVersionsOfBusyKey,
-                                .round_trip = write_time_};
+                                .round_trip = write_time_,
+                                .lease_lag = entry.lease_lag};
   const Contention::Delay delay = entry.contention.DelayOf(write, now, random_());
   if (delay.read_first) return Read(entry, /*confirms=*/false);
   if (delay.until > now || (fresh && (!entry.state.empty() || entry.contention.conflicts() > 1))) {
@@ -512,8 +513,11 @@ void RequestRunner::Deliver(KeyEntry& entry) {
       report->pinned = std::ranges::any_of(entry.running, &QueuedRequest::pinned);
   }
   entry.running.clear();
-  entry.contention = {};
   NoteGranted(entry);
+  entry.lease_lag = entry.granted.empty()
+                        ? absl::ZeroDuration()
+                        : std::max(entry.lease_lag, entry.contention.DelayedFor(clock_->Now()));
+  entry.contention = {};
   const BatchResult result = std::exchange(entry.result, {});
   for (const StoreReply& reply : result.replies) notifier_.Respond(reply.id, reply.result);
   for (const auto& freed : result.freed) {
