@@ -68,6 +68,7 @@ v1::AcquireRequest RequestFor(const GlobalOptions& global, const LockOptions& op
 
 // For another so long, in a number that can be read.
 std::string Another(absl::Duration time) {
+  if (time < absl::Milliseconds(100)) return "for less than 100ms";
   return absl::StrCat("for another ", DurationText(absl::Floor(time, absl::Milliseconds(100))));
 }
 
