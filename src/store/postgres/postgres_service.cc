@@ -36,6 +36,7 @@ constexpr absl::Duration kSweepInterval = absl::Seconds(5);
 constexpr absl::Duration kUpgradePoll = absl::Seconds(5);
 constexpr int64_t kMaxHeartbeatsRead = 10'000;
 constexpr size_t kMaxPipelinedQueries = 16;
+constexpr absl::Duration kDistantRoundTrip = absl::Milliseconds(20);
 // Not every pooler supports pipelines, so a short stall does not start one there.
 constexpr absl::Duration kSlowPooledResponse = absl::Seconds(2);
 // After a slow response, the next statements wait for this part of its time. The requests that the
@@ -312,9 +313,11 @@ void PostgresService::FailAll() {
   for (const Query& query : std::exchange(queries_, {})) query.on_rows(down);
 }
 
-// On a slow server, alternating would either make renewals late or starve everything else.
+// On a slow server, alternating would either make renewals late or starve everything else. On a
+// distant one, a write that waits for its turn would conflict for three round trips instead of one.
 PostgresService::Round PostgresService::NextRound() const {
-  if (took_ > (link_.registration().pooled ? kSlowPooledResponse : kSlowResponse)) {
+  if (link_.registration().pooled ? took_ > kSlowPooledResponse
+                                  : took_ > kSlowResponse || round_trip_ > kDistantRoundTrip) {
     Round all{.queries = std::min(queries_.size(), kMaxPipelinedQueries)};
     if (exchange_->has_writes()) all.batches.push_back(Batch::kWrites);
     all.batches.push_back(Batch::kReads);

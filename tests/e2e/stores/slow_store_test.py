@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """A store that answers within a fifth of the lease loses no lock, and a dead connection is still left early."""
+from collections import Counter
 from contextlib import closing
 
 import pytest
@@ -11,6 +12,7 @@ from framework.postgres_server import PgBouncer, PostgresServer
 from framework.preload import preload
 from framework.raw_session import RawSession
 from framework.redis_server import RedisServer
+from framework.relay import Relay
 from framework.requests import Refused
 from framework.store_link import StoreLink
 from framework.unary_client import UnaryClient
@@ -105,6 +107,24 @@ def test_a_pipeline_survives_a_refused_statement_and_a_reset(stack, link):
     link.cut()
     link.delay = 0
     assert waiter.result().grant.fencing_token > grant.fencing_token
+
+
+def test_writes_to_a_distant_postgres_share_their_round_trip_with_reads(stack):
+    server = stack.enter_context(PostgresServer())
+    statements = Counter()  # by round trip
+
+    def count(data):
+        statements[relay.round_trips] += data.count(b"S\0\0\0\4")  # a Sync message ends each one
+        return data
+
+    relay = stack.enter_context(closing(Relay(("127.0.0.1", 0), ("127.0.0.1", server.port), requests=count)))
+    relay.delay = 0.05
+    daemon = stack.enter_context(Daemon(server.url.replace(f":{server.port}", f":{relay.port}")))
+    client = stack.enter_context(UnaryClient(daemon.address))
+    assert client.inspect("job").free
+    first = relay.round_trips
+    client.release(client.acquire("job", wait=20))
+    assert sum(statements[number] > 1 for number in range(first, relay.round_trips)) >= 2
 
 
 def test_postgres_keeps_a_stalled_connection_while_it_cannot_open_another(stack, link):
