@@ -15,18 +15,19 @@ from framework.relay import Relay
 from framework.stores import STORES, Setup
 from framework.waiting import boot_now, boot_to
 
-ROUND_TRIP = 0.1
-WAIT = 25 * ROUND_TRIP
-LEASE = 50 * ROUND_TRIP
+LEASE = 5  # 50 round trips of 100 ms
 
 
+@pytest.mark.parametrize("round_trip", [0.025, 0.1])
 @pytest.mark.parametrize("terms", [{}, {"mode": "MODE_PERMIT", "limit": 10}], ids=["mutex", "semaphore"])
 @pytest.mark.parametrize("store", ["etcd", "zookeeper", "postgres"])
-def test_a_distant_daemon_gets_a_busy_key_and_keeps_it(stack: ExitStack, folder: str, store: str, terms: dict[str, object]) -> None:
+def test_a_distant_daemon_gets_a_busy_key_and_keeps_it(
+    stack: ExitStack, folder: str, store: str, terms: dict[str, object], round_trip: float
+) -> None:
     url = STORES[store](stack, folder, Setup()).url
     port = int(re.findall(r"127\.0\.0\.1:(\d+)", url)[0])
     relay = stack.enter_context(closing(Relay(("127.0.0.1", 0), ("127.0.0.1", port))))
-    relay.delay = ROUND_TRIP
+    relay.delay = round_trip
     *near, distant = [stack.enter_context(Daemon(each)) for each in (url, url, url.replace(f":{port}", f":{relay.port}"))]
     stop = threading.Event()
 
@@ -45,7 +46,7 @@ def test_a_distant_daemon_gets_a_busy_key_and_keeps_it(stack: ExitStack, folder:
         try:
             for _ in range(3):
                 boot_to(boot_now() + 1)
-                hold = session.acquire("busy", wait=WAIT, lease=LEASE, **terms)
+                hold = session.acquire("busy", wait=1 + 25 * round_trip, lease=LEASE, **terms)
                 boot_to(boot_now() + 1.5 * LEASE)
                 assert hold.is_valid()
                 session.release(hold)
