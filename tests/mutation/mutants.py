@@ -83,6 +83,7 @@ MUTANTS = [
     ("restarted-successor", ("unit_store_redis", "NewPrimary.*"), "cluster_recovery.cc", " && with_slots.contains(source->place.id)", ""),
     ("unpolled-migration", ("unit_store_redis", "NewPrimary.*"), "topology.cc", "std::min(at, polled_at)", "map_asked_at_"),
     ("uptime-rounded-up", ("unit_store_redis", "NodeHistory.*"), "server_info.cc", ") - absl::Seconds(1);", ");"),
+    ("step-ages-a-loss", ("unit_store_redis", "NodeHistory.*"), "node_state.cc", "if (losses != losses_) intact_for", "if (false) intact_for"),
     ("nested-release-frees", ENGINE, "releases.cc", "command.nested && hold->count ==", "false && hold->count =="),
     ("takeover-overtakes-release", ELSEWHERE, "resumes.cc", "if (HasPendingRelease(", "if (false && HasPendingRelease("),
     ("failed-set-keeps-key", ELSEWHERE, "acquire_sets.cc", "!IsMember(*hold)", "false"),
@@ -235,8 +236,10 @@ REMOVED_RULES = [
         ("membership.cc", "if (QuorumsCanBeDisjoint(", "if (false && QuorumsCanBeDisjoint(")]),
     ("clock-of-the-source", ("cluster", "--seeds=1", "--steps=clock-step:2:7,reshard:3:1"), [
         ("cluster_store.cc", "to.cautious_clock().Inherit(former_clocks_, clock_.Now());", "")]),
+    # Each of these two rules is enough for a daemon that knew the previous process.
     ("uptime-with-a-step", ("cluster", "--seeds=141", "--steps=interrupt-migration:7:1,clock-step:11:0.5,fix:0:3"), [
-        ("node_state.cc", "if (losses != losses_) intact_for -=", "if (false) intact_for -=")]),
+        ("node_state.cc", "if (losses != losses_) intact_for -=", "if (false) intact_for -="),
+        ("node_state.cc", "= since < restarted_after_;", "= false;")]),
     ("other-cluster", ("etcd", "--seeds=1,3,4"), [
         ("cluster_pin.cc", "if (id != pinned_) {", "if (false) {"),
         ("calls.cc", "cluster_id_ != 0 && ", "false && "),

@@ -43,6 +43,17 @@ TEST(NodeHistory, ARestartIsNotOlderThanThePreviousProcessesLastResponse) {
   EXPECT_FALSE(history.misdates_restart());
 }
 
+TEST(NodeHistory, AClockStepDoesNotAgeALoss) {
+  NodeHistory history;
+  Connect(history, "first", 100, 500);
+  // The server lost its data at second 125, and its clock then stepped forward by an hour.
+  const absl::Duration step = absl::Hours(1);
+  history.OnRecord(step + absl::Seconds(5), step, "1", /*unregistered=*/false, AfterBoot(130));
+  EXPECT_EQ(history.intact_since(), AfterBoot(125));
+  history.OnRecord(step + absl::Seconds(15), step, "1", /*unregistered=*/false, AfterBoot(140));
+  EXPECT_EQ(history.intact_since(), AfterBoot(125));
+}
+
 TEST(NodeHistory, DatesAStartByTheEndOfItsSecond) {
   ServerInfo server;
   ParseInfo("second_repl_offset:-1\r\nserver_time_usec:77250000\r\nuptime_in_seconds:3\r\n",
