@@ -5,21 +5,18 @@
 #include <utility>
 #include <variant>
 
-#include "absl/container/btree_map.h"
-#include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
 #include "src/base/limits.h"
 #include "src/store/reconnector.h"
 #include "src/store/table/record_rules.h"
-#include "src/store/versioned/batch_tokens.h"
+#include "src/store/versioned/change_description.h"
 #include "src/store/versioned/news_codec.h"
+#include "src/store/versioned/request_queue.h"
 #include "src/store/versioned/wakeups.h"
 
 namespace holdfast::versioned {
 namespace {
 
-// More than the engine has in flight for a key, apart from renewals.
-constexpr size_t kMaxBatchSize = 256;
 // Each conflict means that another daemon has written, so the key still makes progress.
 constexpr int kMaxTries = 1'000;
 // Every change rewrites the whole record, and ZooKeeper keeps its last 500 transactions on the
@@ -43,115 +40,6 @@ constexpr absl::Duration kWakeOutOfTurnAfter = absl::Milliseconds(250);
 // The daemons in front may leave the queue all at once.
 constexpr absl::Duration kLongestDeferral = absl::Milliseconds(100);
 
-// Whether the request comes from a daemon whose client relies on the hold.
-bool Confirms(const QueuedRequest& queued, const SharedText& hold_id) {
-  const auto* renew = std::get_if<RenewOp>(&queued.request.op);
-  const auto* acquire = std::get_if<AcquireOp>(&queued.request.op);
-  return renew != nullptr
-             ? renew->hold.hold_id == hold_id
-             : acquire != nullptr && acquire->passes_grace() && acquire->hold.hold_id == hold_id;
-}
-
-bool IsRenewal(const QueuedRequest& queued) {
-  return std::holds_alternative<RenewOp>(queued.request.op);
-}
-
-// A renewal leaves itself time for a conflict, after which it has none. Any other write to a key
-// that this daemon goes on holding can have a renewal behind it.
-BootTime RenewalDue(const KeyEntry& entry, BootTime now) {
-  BootTime due = BootTime::Infinite();
-  for (const QueuedRequest& queued : entry.running) {
-    const auto* renew = std::get_if<RenewOp>(&queued.request.op);
-    if (renew != nullptr)
-      due = std::min(due, entry.contention.conflicts() > 0 ? now : now + renew->lease / 6);
-  }
-  const auto is_kept = [&](const SharedText& id) {
-    return entry.result.state.FindHold(id) != nullptr;
-  };
-  return due.is_infinite() && std::ranges::any_of(entry.granted, is_kept) ? now : due;
-}
-
-bool CanAddRenewal(const KeyEntry& entry) {
-  return !entry.one_by_one && std::ranges::any_of(entry.waiting, IsRenewal) &&
-         std::ranges::none_of(entry.running, IsRenewal);
-}
-
-void ReturnToWaiting(KeyEntry& entry) {
-  for (; !entry.running.empty(); entry.running.pop_back()) {
-    entry.waiting.push_front(std::move(entry.running.back()));
-  }
-}
-
-// Renewals and releases need no token, so they pass other owners' attempts that wait for one.
-void AddOvertakers(KeyEntry& entry) {
-  absl::flat_hash_set<SharedText> passed;
-  for (size_t i = 0;
-       i < std::min(entry.waiting.size(), kMaxBatchSize) && entry.running.size() < kMaxBatchSize;) {
-    QueuedRequest& next = entry.waiting[i];
-    const HoldRef* const hold = std::visit(
-        [](const auto& op) -> const HoldRef* {
-          if constexpr (requires { op.hold; }) return &op.hold;
-          return nullptr;
-        },
-        next.request.op);
-    if (std::holds_alternative<ForceOp>(next.request.op)) return;
-    if (hold == nullptr || next.followed || std::holds_alternative<AcquireOp>(next.request.op) ||
-        passed.contains(hold->owner)) {
-      if (hold != nullptr) passed.insert(hold->owner);
-      ++i;
-    } else {
-      entry.running.push_back(std::move(next));
-      entry.waiting.erase(entry.waiting.begin() + static_cast<std::ptrdiff_t>(i));
-    }
-  }
-}
-
-// Starts as many of the waiting requests as one write can serve.
-void FillBatch(KeyEntry& entry) {
-  int64_t tokens = 0;
-  bool has_token = false;  // one is counted for the attempts since the last other request
-  while (!entry.waiting.empty()) {
-    QueuedRequest& next = entry.waiting.front();
-    // An acquire that follows a release must be in the same batch, so the release counts for it.
-    const bool follows = !entry.running.empty() && entry.running.back().followed;
-    const auto* const acquire = std::get_if<AcquireOp>(&next.request.op);
-    const bool may_begin = acquire != nullptr && acquire->is<operation::Acquire>();
-    // Of several mutexes or readers in a row, at most one begins an ownership.
-    const bool needs_token =
-        next.followed || (may_begin && !follows && (acquire->mode == Mode::kPermit || !has_token));
-    if (!follows && entry.running.size() >= kMaxBatchSize) break;
-    if (needs_token && tokens++ == kTokensPerWrite) break;
-    has_token = may_begin || (has_token && acquire != nullptr && acquire->attempt() != nullptr);
-    entry.running.push_back(std::move(next));
-    entry.waiting.pop_front();
-    if (entry.one_by_one) break;
-  }
-  if (entry.one_by_one) {
-    entry.running.back().followed = false;
-  } else {
-    AddOvertakers(entry);
-  }
-}
-
-// Sorted by token.
-std::vector<Owner> OwnersOf(const KeyState& state, BootTime now,
-                            absl::Span<const QueuedRequest> confirming = {}) {
-  if (!state.record.has_value()) return {};
-  const bool permits = RulesOf(state.record->mode).limited;
-  absl::btree_map<int64_t, Owner> by_token;
-  for (const table::HoldRecord& hold : state.record->holds) {
-    const int64_t token = permits ? hold.number : state.record->token;
-    Owner& owner = by_token[token];
-    owner.token = token;
-    owner.lease = std::max(owner.lease, hold.deadline - now);
-    owner.confirmed |= std::ranges::any_of(
-        confirming, [&](const QueuedRequest& queued) { return Confirms(queued, hold.hold_id); });
-  }
-  std::vector<Owner> owners;
-  for (const auto& [token, owner] : by_token) owners.push_back(owner);
-  return owners;
-}
-
 size_t HoldCount(const KeyState& state) {
   return state.record.has_value() ? state.record->holds.size() : 0;
 }
@@ -160,22 +48,6 @@ bool NeedsWrite(const KeyEntry& entry) {
   const bool leftover = entry.result.state.empty() && entry.version.exists();
   return !entry.wrong_type &&
          (entry.result.new_tokens || leftover || !(entry.result.state == entry.state));
-}
-
-// The daemons that need not learn of the running batch at once. A waiting daemon may be a holder
-// too, and all count a lease from when they see its renewal.
-std::vector<SharedText> UnconcernedDaemons(const KeyEntry& entry) {
-  const auto concerns_all = [&](const QueuedRequest& queued) {
-    const auto& op = queued.request.op;
-    if (const auto* release = std::get_if<ReleaseOp>(&op)) {
-      return std::ranges::count(entry.granted, release->hold.hold_id) == 0;
-    }
-    if (const auto* acquire = std::get_if<AcquireOp>(&op)) return acquire->attempt() == nullptr;
-    return IsRenewal(queued) || std::holds_alternative<ForceOp>(op);
-  };
-  if (entry.result.state.line.empty() || std::ranges::any_of(entry.running, concerns_all))
-    return {};
-  return LaterDaemons(entry.result.state);
 }
 
 }  // namespace
@@ -371,7 +243,6 @@ void RequestRunner::OnServiceDown(const StoreFailure& failure) {
 void RequestRunner::Write(KeyEntry& entry) {
   const BootTime now = clock_->Now();
   Change change{.name = entry.name, .expected = entry.version, .value = "", .keep = {}};
-  change.due = RenewalDue(entry, now);
   entry.result_moments = entry.moments;
   // A key that was acquired and released in one batch is still written, because its token needs the
   // revision of a write.
@@ -393,13 +264,7 @@ void RequestRunner::Write(KeyEntry& entry) {
     return Run(entry);
   }
   if (!entry.result.news.empty()) change.news = EncodeNews(entry.result.news);
-  change.owners = now < grace_until_ ? OwnersOf(entry.result.state, now, entry.running)
-                                     : OwnersOf(entry.result.state, now);
-  // A reclaimed hold is a new owner with an old token.
-  change.new_owner =
-      entry.result.new_tokens || !std::ranges::includes(OwnersOf(entry.state, now), change.owners,
-                                                        {}, &Owner::token, &Owner::token);
-  change.unconcerned = UnconcernedDaemons(entry);
+  DescribeChange(entry, now, /*in_grace=*/now < grace_until_, change);
   service_->Commit(std::move(change), [this, &entry, now](const Reply& reply) {
     written_at_ = clock_->Now();
     write_time_ = reply.kind == Reply::Kind::kFailed ? absl::ZeroDuration() : written_at_ - now;
