@@ -32,7 +32,7 @@ absl::Status NotAllowed(absl::string_view rule) { return absl::InvalidArgumentEr
 absl::Status SetSwitch(absl::string_view value, bool& to) {
   to = absl::EqualsIgnoreCase(value, "on");
   if (!to && !absl::EqualsIgnoreCase(value, "off") && !absl::SimpleAtob(value, &to))
-    return NotAllowed("true or false");
+    return NotAllowed("on, off, true or false");
   return absl::OkStatus();
 }
 

@@ -211,7 +211,7 @@ std::string Explain(const absl::Status& status, const GlobalOptions& global) {
     case Reason::kStoreUnreachable:
     case Reason::kStoreRefused:
       return absl::StrCat("the daemon at ", address, " reports: ", words,
-                          ". See its log for details.", later);
+                          ". Run `holdfast doctor`, or see the daemon's log.", later);
     case Reason::kGracePeriod:
       return absl::StrCat("the daemon at ", address, " grants no locks yet: ", words, ".");
     case Reason::kDraining:

@@ -98,6 +98,7 @@ TEST(Options, SwitchesTakeAValueToo) {
   EXPECT_TRUE(Load({"--no-grace"})->no_grace);
   EXPECT_FALSE(Load({"--no-grace=false"}, {{"HOLDFAST_NO_GRACE", "true"}})->no_grace);
   EXPECT_THAT(Failure({"--no-grace=perhaps"}), HasSubstr("true or false"));
+  EXPECT_THAT(Failure({"--roster=maybe"}), HasSubstr("on, off"));
 }
 
 TEST(Options, AnEmptyStateIsANewOneUnlessItIsSaidToNeedAGrace) {
