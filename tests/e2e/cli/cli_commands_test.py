@@ -163,6 +163,14 @@ def test_ping_does_not_wait_for_a_silent_store(folder):
     assert "the store did not respond within 2s" in answer["message"]
 
 
+def test_an_unreachable_store_points_to_the_doctor(folder):
+    with RedisServer(f"{folder}/gone") as server, Daemon(server.url, "--no-grace") as cut_off:
+        server.kill()
+        until(lambda: cut_off.health() == "NOT_SERVING", 30, "the outage is noticed")
+        ran = holdfast(cut_off.address, "inspect", "k")
+    assert ran.returncode == 69 and "`holdfast doctor`" in ran.stderr
+
+
 def test_an_error_as_json_names_code_reason_and_field(daemon):
     ran = holdfast(daemon.address, "--json", "release", "k", "--owner=an-owner-nobody-guesses", "--hold-id=" + "h" * 65)
     error = json.loads(ran.stderr)["error"]
