@@ -101,6 +101,7 @@ MUTANTS = [
     ("overtaking-grant-stays", SIM, "grants.cc", "is_new && HasOvertaken(", "false && is_new && HasOvertaken("),
     ("pause-is-ignored", DISTANCES, "contention.cc", "if (is_starving()) return {};", "return {};"),
     ("late-grants-keep-the-key", ("unit_engine", "Line.*"), "grants.cc", "  shared_queue_.CountHandoff(", "  if (attempt.waiter != nullptr) shared_queue_.CountHandoff("),
+    ("late-refusal-restarts-grace", ("unit_engine", "Line.*"), "environment.cc", "if (sent <= grace_ended_at_)", "if (false && sent <= grace_ended_at_)"),
     ("contention-is-an-outage", DISTANCES, "wait_queue.cc", " && !IsContended(*waiter.key, ctx_.now)", ""),
     ("permit-waiter-starves", DISTANCES, "lock_table_acquire.cc", "now - first->since < limits::kBargingPatience", "true"),
     ("failed-sets-keep-a-key", ELSEWHERE, "acquire_sets.cc", "!IsMember(*hold)", "hold->count == 1"),

@@ -338,7 +338,7 @@ void Grants::OnBusy(Key& key, const KeyRequest& request, Busy busy) {
 }
 
 void Grants::OnGrace(Key& key, const KeyRequest& request, absl::Duration remaining) {
-  ctx_.NoteGrace(remaining);
+  remaining = ctx_.NoteGraceResponse(remaining, request.sent);
   Scheduler::NoteRefused(key, request, /*is_busy=*/false);
   const AcquireAttempt& attempt = *request.attempt();
   shared_queue_.NoteEntered(key, attempt);

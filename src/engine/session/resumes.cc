@@ -276,7 +276,7 @@ void Resumes::OnTakenOver(const ForTakeOver& asked, BootTime sent, const StoreRe
   Session* const session = TakeCompleted(asked.check, &check);
   admission_.EndTakeOver(check.session);
   const auto* const grace = std::get_if<InGrace>(&reply.result);
-  if (grace != nullptr) ctx_.NoteGrace(grace->remaining);
+  if (grace != nullptr) ctx_.NoteGraceResponse(grace->remaining, sent);
   // The hold gets no record: the next resume takes it over again, or it expires.
   if (session == nullptr) return;
   if (grace != nullptr) {

@@ -73,6 +73,13 @@ void Environment::NoteGrace(absl::Duration remaining) {
                      DurationText(absl::Ceil(remaining, absl::Seconds(1))));
   }
   grace_until = now + remaining;
+  if (!in_grace_) grace_ended_at_ = now;
+}
+
+absl::Duration Environment::NoteGraceResponse(absl::Duration remaining, BootTime sent) {
+  if (sent <= grace_ended_at_) return absl::ZeroDuration();
+  NoteGrace(remaining);
+  return remaining;
 }
 
 void Environment::RecordStoreEvent(HistoryEvent::Kind kind, absl::string_view detail) {

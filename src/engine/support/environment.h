@@ -82,6 +82,9 @@ struct Environment {
 
   // The store has reported how much of its grace period remains.
   void NoteGrace(absl::Duration remaining);
+  // The same, in the response to a request that was sent at `sent`. The event that ends a grace
+  // period can overtake such a response, which is then ignored. Returns how long to wait.
+  absl::Duration NoteGraceResponse(absl::Duration remaining, BootTime sent);
   void RecordStoreEvent(HistoryEvent::Kind kind, absl::string_view detail = "");
 
  private:
@@ -89,6 +92,7 @@ struct Environment {
   LocalId last_record_ = 0;
   uint64_t last_op_ = 0;
   bool in_grace_ = false;  // as the store last reported
+  BootTime grace_ended_at_;
 };
 
 }  // namespace holdfast::engine

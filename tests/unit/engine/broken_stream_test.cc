@@ -201,6 +201,14 @@ TEST_F(BrokenStream, AResumeReclaimsFromTheGrantInAGracePeriod) {
   EXPECT_EQ(rig_.OwnerOf("k"), kAlice);
 }
 
+TEST_F(BrokenStream, ALateRefusalOfAResumeDoesNotRestartAGracePeriod) {
+  TakeElsewhere("k", kEpoch);
+  rig_.HoldUp();
+  Return(Known("k"));
+  rig_.RefuseAfterGraceEnds(absl::Minutes(1));
+  EXPECT_LE(rig_.engine().status().grace_until, rig_.now());
+}
+
 TEST_F(BrokenStream, AHoldThatWasTakenOverIsReclaimedWithItsTerms) {
   TakeElsewhere("k", kEpoch);
   KnownHold known = Known("k");

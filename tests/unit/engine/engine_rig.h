@@ -81,7 +81,16 @@ class EngineRig {
     Carry(first, /*followed=*/false);
     Settle();
   }
-  // The same, the latest first.
+  // The store refuses the first request that is held up, in a grace period. The event that ends the
+  // period arrives before that response.
+  void RefuseAfterGraceEnds(absl::Duration remaining) {
+    const uint64_t id = held_up_.front().id;
+    held_up_.erase(held_up_.begin());
+    engine_.OnStoreEvent({StoreEvent::Kind::kGrace, {}, {}, ""}, now_);
+    engine_.OnStoreReply({id, InGrace{remaining}}, now_);
+    LetGo();
+  }
+  // As LetGo, the latest first.
   void LetGoBackwards() {
     std::vector<StoreReply> replies;
     const std::vector<StoreRequest> requests = std::exchange(held_up_, {});

@@ -381,5 +381,31 @@ TEST(Line, AGracePeriodIsAnsweredWithItsLength) {
   EXPECT_TRUE(rig.Answer<Grant>(3, waiting).has_value());
 }
 
+TEST(Line, ALateRefusalDoesNotRestartAGracePeriod) {
+  EngineRig rig;
+  rig.engine().OnStoreEvent({StoreEvent::Kind::kGrace, {}, absl::Minutes(1), ""}, rig.now());
+  rig.HoldUp();
+  Acquire patient = rig.MakeAcquire("k");
+  patient.wait = absl::Minutes(2);
+  const uint64_t waiting = rig.Ask(2, patient);
+  rig.Pass(absl::Milliseconds(30));
+  rig.RefuseAfterGraceEnds(absl::Minutes(1));
+  EXPECT_LE(rig.engine().status().grace_until, rig.now());
+  rig.Pass(absl::Milliseconds(10));
+  EXPECT_TRUE(rig.Answer<Grant>(2, waiting).has_value());
+}
+
+TEST(Line, ARefusalInAnotherGracePeriodCounts) {
+  EngineRig rig;
+  rig.engine().OnStoreEvent({StoreEvent::Kind::kGrace, {}, {}, ""}, rig.now());
+  const BootTime end = rig.now() + absl::Seconds(40);
+  rig.table().SetGrace(end);
+  Acquire patient = rig.MakeAcquire("k");
+  patient.wait = absl::Minutes(1);
+  rig.Ask(2, patient);
+  rig.Pass(absl::Milliseconds(10));
+  EXPECT_EQ(rig.engine().status().grace_until, end);
+}
+
 }  // namespace
 }  // namespace holdfast::engine
