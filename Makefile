@@ -247,7 +247,7 @@ check-release: dist ## the end-to-end, library, upgrade and fault suites on the 
 	@scripts/check-release $(SUITES)
 
 check-dist: dist static ## use the artifacts on a bare glibc, in an empty root, in an empty venv and in an empty npm project
-	@scripts/install-deps test python
+	@scripts/install-deps test python gdb
 	@$(PYTEST) -v tests/dist
 
 check-image: image ## run it as strictly as deploy/ does, and use it

@@ -33,7 +33,7 @@ def output_of(*command: str | Path) -> str:
 class Build:
     folder: Path  # of CMake
     root: Path  # where its libraries are installed: a conda environment or a Debian system
-    binutils: str  # the prefix of the target's strip and readelf
+    binutils: str  # the prefix of the target's strip, objcopy and readelf
     machine: str
     glibc: tuple[int, ...]  # the oldest one that the programs must run on
 
@@ -111,6 +111,8 @@ def bundle(build: Build, programs: Sequence[str], name: str, tree: Path) -> None
     libraries = build.shared_libraries(programs)
     for program in programs:
         copy_stripped(build.folder / "bin" / program, tree / "bin" / program, build)
+        if (symbols := build.folder / f"symbols/{program}.debug").exists():  # so that a debugger finds and checks them
+            subprocess.check_call([f"{build.binutils}objcopy", f"--add-gnu-debuglink={symbols}", tree / "bin" / program])
         if libraries:
             make_relocatable(tree / "bin" / program, RPATHS[program], build)
     for library in libraries:

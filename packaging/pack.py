@@ -144,7 +144,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("build", type=Path, help="CMake's build folder")
     parser.add_argument("out", type=Path)
     parser.add_argument("--root", type=Path, default="/", help="where the build's libraries are installed")
-    parser.add_argument("--binutils", default="", help="the prefix of strip and readelf")
+    parser.add_argument("--binutils", default="", help="the prefix of strip, objcopy and readelf")
     parser.add_argument("--machine", default=platform.machine())
     parser.add_argument("--glibc", default="2.28", help="fail if a file needs a newer one")
     return parser.parse_args()

@@ -3,6 +3,7 @@
 
 import hashlib
 import json
+import shutil
 import subprocess
 import sys
 import tarfile
@@ -53,6 +54,17 @@ def test_each_has_the_same_programs_and_libraries(patterns, tmp_path):
         unpacked(artifact, tmp_path)
     assert {"holdfast", "holdfastd"} < binaries_in(tmp_path).keys()
     assert binaries_in(tmp_path) == binaries_in(DIST / "tree")
+
+
+@native
+@pytest.mark.parametrize("name", ["holdfastd", "holdfast"])
+def test_gdb_names_the_functions_in_a_core_dump(name, tmp_path):
+    folder = unpacked(DIST / f"{ARCHIVE}.tar.gz", tmp_path) / ARCHIVE / "bin"
+    gdb = ["gdb", "--batch", "--nx", folder / name]
+    subprocess.check_call([*gdb, "-ex", "catch syscall write writev", "-ex", "run --version", "-ex", "gcore core"], cwd=tmp_path)
+    shutil.copy(DIST / f"symbols/{name}.debug", folder)
+    trace = subprocess.check_output([*gdb, "core", "-ex", "backtrace"], cwd=tmp_path, text=True)
+    assert " in _start (" in trace  # the outermost function of the program itself
 
 
 def test_the_sboms_are_valid_cyclonedx(tmp_path):
