@@ -64,7 +64,7 @@ def test_gdb_names_the_functions_in_a_core_dump(name, tmp_path):
     subprocess.check_call([*gdb, "-ex", "catch syscall write writev", "-ex", "run --version", "-ex", "gcore core"], cwd=tmp_path)
     shutil.copy(DIST / f"symbols/{name}.debug", folder)
     trace = subprocess.check_output([*gdb, "core", "-ex", "backtrace"], cwd=tmp_path, text=True)
-    assert " in _start (" in trace  # the outermost function of the program itself
+    assert " in main (" in trace or " in _start (" in trace  # the command line writes after main has returned
 
 
 def test_the_sboms_are_valid_cyclonedx(tmp_path):

@@ -215,7 +215,10 @@ def test_what_may_have_been_missed_is_said(redis_server, redis_daemon, harm):
         redis_daemon.wait_serving()
         grant = client.acquire("after", lease=2, wait=20)
         until(lambda: "granted after" in watcher.heard(), 10, "it goes on after that")
-        assert watcher.heard().count("gap") <= 3 and grant.key == "after"
+        assert grant.key == "after"
+        # Each end of a grace period is a gap, and a lock that expires just after it can cause a second period.
+        until(lambda: watcher.heard().count("gap") <= 2 + max(1, redis_daemon.log.text().count("grace period has ended")),
+              10, "each gap has a cause")
     watcher.close()
 
 
