@@ -19,6 +19,7 @@
 #include "server/fleet/fleet.h"
 #include "server/loop/command_queue.h"
 #include "server/loop/engine_loop.h"
+#include "server/loop/grace_log.h"
 #include "server/loop/handover_log.h"
 #include "server/loop/loop_snapshot.h"
 #include "server/loop/loss_log.h"
@@ -128,6 +129,7 @@ class EngineLoop::Impl final : public StoreListener {
   std::optional<WriteProbe> probe_;
   std::optional<StoreSilence> silence_;
   std::optional<LossLog> loss_log_;
+  GraceLog grace_log_;
   RevocationAudit revocations_{&engine_.telemetry().history.revocations};
   std::unique_ptr<Fleet> fleet_;            // may be null
   std::unique_ptr<HandoverLog> handovers_;  // null if there is no fleet

@@ -3,11 +3,9 @@
 // One turn of the engine's loop: in with what came, out with what follows from it.
 #include <algorithm>
 
-#include "absl/strings/str_cat.h"
 #include "server/loop/engine_loop_impl.h"
 #include "server/loop/routable.h"
 #include "server/process/log.h"
-#include "src/base/durations.h"
 #include "src/base/status.h"
 
 namespace holdfast::server {
@@ -69,16 +67,7 @@ void EngineLoop::Impl::OnStoreEvent(StoreEvent event) {
               {{"store", store_description}});
       break;
     case StoreEvent::Kind::kGrace:
-      if (event.remaining > absl::ZeroDuration()) {
-        LogWarn(absl::StrCat(
-                    "the store is in its grace period for another ",
-                    DurationText(absl::Ceil(event.remaining, absl::Seconds(1))), ": ", event.detail,
-                    ". Nothing is granted until then. If the cause is a loss of data and no lock "
-                    "is in use, run `holdfast end-grace` or start with --no-grace"),
-                {{"store", store_description}});
-      } else {
-        LogInfo("the store's grace period has ended", {{"store", store_description}});
-      }
+      grace_log_.Report(event.remaining, event.detail, store_description, clock_.Now());
       break;
     case StoreEvent::Kind::kWake:
     case StoreEvent::Kind::kContended:

@@ -15,6 +15,7 @@ namespace holdfast::engine {
 namespace {
 
 constexpr absl::Duration kGraceTolerance = absl::Milliseconds(100);
+constexpr absl::Duration kGraceReportDelay = absl::Seconds(1);
 constexpr absl::string_view kOwnOpLetter = "e";
 
 }  // namespace
@@ -67,7 +68,8 @@ void Environment::NoteGrace(absl::Duration remaining) {
   // The store's estimate of the end varies, so a period may seem to be over and then go on.
   const bool was_over = !in_grace_ || now > grace_until + kGraceTolerance;
   in_grace_ = remaining > absl::ZeroDuration();
-  if (in_grace_ && was_over) {
+  // A late report of a period's last moments does not count as another period.
+  if (in_grace_ && was_over && now + remaining > grace_until + kGraceReportDelay) {
     ++telemetry.store.grace_periods;
     RecordStoreEvent(HistoryEvent::Kind::kGracePeriod,
                      DurationText(absl::Ceil(remaining, absl::Seconds(1))));

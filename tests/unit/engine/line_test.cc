@@ -395,6 +395,20 @@ TEST(Line, ALateRefusalDoesNotRestartAGracePeriod) {
   EXPECT_TRUE(rig.Answer<Grant>(2, waiting).has_value());
 }
 
+TEST(Line, ALateReportOfAGracePeriodIsNotAnotherPeriod) {
+  EngineRig rig;
+  const auto report = [&rig](absl::Duration remaining) {
+    rig.engine().OnStoreEvent({StoreEvent::Kind::kGrace, {}, remaining, ""}, rig.now());
+    rig.Pass(remaining);
+    return rig.engine().telemetry().store.grace_periods;
+  };
+  report(absl::Seconds(2));
+  report(absl::ZeroDuration());
+  EXPECT_EQ(report(absl::Milliseconds(200)), 1);
+  report(absl::ZeroDuration());
+  EXPECT_EQ(report(absl::Seconds(2)), 2);
+}
+
 TEST(Line, ARefusalInAnotherGracePeriodCounts) {
   EngineRig rig;
   rig.engine().OnStoreEvent({StoreEvent::Kind::kGrace, {}, {}, ""}, rig.now());
