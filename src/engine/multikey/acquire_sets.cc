@@ -63,7 +63,7 @@ void RecordGranted(const AcquireSet& set, const AllGranted& all, const Context& 
   }
 }
 
-void RecordJobRefusals(const AcquireAll& command, const Session* session, const Response& response,
+void RecordJobRefusals(const AcquireAll& command, Session* session, const Response& response,
                        const Environment& env) {
   if (!IsJob(command, session)) return;
   for (const KeyAndMode& key : command.keys) {

@@ -35,12 +35,15 @@ void RecordJobStart(HistoryEvent grant, const AcquireFields& command, const Sess
   AddJobEvent(std::move(grant), command, session, env);
 }
 
-void RecordJobRefusal(const AcquireFields& command, const KeyName& name, const Session* session,
+void RecordJobRefusal(const AcquireFields& command, const KeyName& name, Session* session,
                       const decltype(Reply::result)& response, const Environment& env) {
   if (!IsJob(command, session)) return;
   // A run that has a permit is only looking for a free slot.
-  if (IsCliJob(session) && !session->holds.empty() && std::holds_alternative<NotAcquired>(response))
+  if (IsCliJob(session) && !session->holds.empty() &&
+      std::holds_alternative<NotAcquired>(response)) {
+    session->found_busy_slot = true;
     return;
+  }
   HistoryEvent event{.kind = HistoryEvent::Kind::kRefused, .name = name, .owner = command.owner};
   if (const auto* const busy = std::get_if<NotAcquired>(&response)) {
     event.not_acquired = static_cast<uint8_t>(busy->reason);
@@ -71,9 +74,14 @@ void RecordJobEnd(const HistoryEvent& end, const Hold* hold, const Environment& 
   if (!hold->details->job.unused) return;
   event.kind = HistoryEvent::Kind::kAbandoned;
   if (!IsCliJob(hold->session)) return;
-  // A run that found no slot returns its permit. The hold id says which start this takes back.
+  // A run returns its permit if it found no slot, and any grant that arrives after it gave up. The
+  // hold id says which start this takes back.
   event.kind = HistoryEvent::Kind::kRefused;
-  event.not_acquired = static_cast<uint8_t>(NotAcquiredReason::kBusy);
+  if (hold->session->found_busy_slot) {
+    event.not_acquired = static_cast<uint8_t>(NotAcquiredReason::kBusy);
+  } else {
+    event.error = Reason::kCancelled;
+  }
 }
 
 }  // namespace holdfast::engine

@@ -20,7 +20,7 @@ bool IsJob(const AcquireFields& command, const Session* session);
 void RecordJobStart(HistoryEvent grant, const AcquireFields& command, const Session* session,
                     const Environment& env);
 // Does nothing unless the command is a job's. `response` is no grant.
-void RecordJobRefusal(const AcquireFields& command, const KeyName& name, const Session* session,
+void RecordJobRefusal(const AcquireFields& command, const KeyName& name, Session* session,
                       const decltype(Reply::result)& response, const Environment& env);
 
 // These do nothing unless the hold is a job's.

@@ -172,7 +172,7 @@ absl::Status Acquires::RoomFor(const Waiter& waiter, const Key& key) const {
 void Acquires::Start(std::unique_ptr<Waiter> owned) {
   Key& key = ctx_.keys.FindOrAdd(owned->command.name);
   owned->tenant = ctx_.tenants.Of(owned->command.head.principal);
-  const Session* const session = ctx_.sessions.Find(owned->session);
+  Session* const session = ctx_.sessions.Find(owned->session);
   owned->is_job = IsJob(owned->command, session);
   if (session != nullptr) {
     owned->epoch = session->epoch();

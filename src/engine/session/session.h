@@ -178,6 +178,8 @@ struct Session {
   IdList sets;  // its pending AcquireAll commands
   // ---- Written by session_lifecycle.cc
   bool dropped_by_client = false;  // the client's side ended the latest stream that has ended
+  // ---- Written by job_telemetry.cc
+  bool found_busy_slot = false;  // of `holdfast run --slots`
   // ---- Written by admission.cc
   size_t tries = 0;  // attempts at the store, each of which may become another hold
 

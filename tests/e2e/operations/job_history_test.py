@@ -147,6 +147,14 @@ def test_a_run_that_finds_no_slot_was_refused(pair):
         assert wait_for_events(daemon, "gpu", "refused")[0]["reason"] == "busy"
 
 
+@pytest.mark.parametrize("kind", [{}, {"mode": "MODE_PERMIT", "limit": 2}], ids=["mutex", "permit"])
+def test_a_run_that_returns_a_late_grant_was_cancelled(pair, kind):
+    with RawSession(pair[0].address, client_name="holdfast run") as session:
+        session.release(session.acquire("report", **kind), undo=True)
+    for daemon in pair:
+        assert wait_for_events(daemon, "report", "refused")[0]["reason"] == "cancelled"
+
+
 def test_a_run_that_moves_ends_at_its_next_daemon(pair, stack):
     first, second = pair
     job = start_job(stack, f"{first.address},{second.address}", "report")
