@@ -124,6 +124,12 @@ def _left_locked(load, fleet, timeline, lateness):
     return [("stuck", boot_now(), text) for text in remaining]
 
 
+def _describe(use, start):
+    loss = f", lost at {use.lost_at - start:.3f} ({use.loss})" if use.loss else ""
+    return (f"{use.key} to {use.client} at {use.daemon.name}, token {use.token}{', shared' * use.shared}: requested at {use.sent - start:.3f}, "
+            f"used from {use.began - start:.3f} to {use.ended - start:.3f}{loss}")
+
+
 def run(topology, seed, sequence, *, sticky, only, light, lease, older):
     operations = {step.operation for step in sequence}
     lease, max_lease = (lease, lease) if lease else _default_leases(operations, seed)
@@ -175,6 +181,7 @@ def run(topology, seed, sequence, *, sticky, only, light, lease, older):
         result.faults += [("crash", end, f"{name} has exited") for name in fleet.crashed()]
         result.logs = store.logs() | {member.name: "\n".join(life.log.text() for life in member.lives) for member in fleet.started()}
 
+    result.logs["grants"] = "\n".join(_describe(use, timeline.began) for use in load.uses)
     fleet_faults = [fault for member in fleet.members for fault in member.faults]
     away = outages.spans + links.outages + hazard.cuts
     returns = [*getattr(store, "returns", ()), *(healed for _, healed in hazard.cuts)]
