@@ -65,11 +65,14 @@ absl::Status Environment::Draining() {
 }
 
 void Environment::NoteGrace(absl::Duration remaining) {
-  // The store's estimate of the end varies, so a period may seem to be over and then go on.
+  // A period may seem to be over and then go on: the store's estimate of the end varies, its
+  // reports arrive late, and a cluster's shards end it one by one.
   const bool was_over = !in_grace_ || now > grace_until + kGraceTolerance;
+  const bool goes_on = now <= grace_until + kGraceReportDelay &&
+                       now + remaining <= expected_grace_end_ + kGraceReportDelay;
   in_grace_ = remaining > absl::ZeroDuration();
-  // A late report of a period's last moments does not count as another period.
-  if (in_grace_ && was_over && now + remaining > grace_until + kGraceReportDelay) {
+  if (in_grace_) expected_grace_end_ = now + remaining;
+  if (in_grace_ && was_over && !goes_on) {
     ++telemetry.store.grace_periods;
     RecordStoreEvent(HistoryEvent::Kind::kGracePeriod,
                      DurationText(absl::Ceil(remaining, absl::Seconds(1))));

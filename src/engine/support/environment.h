@@ -93,6 +93,7 @@ struct Environment {
   uint64_t last_op_ = 0;
   bool in_grace_ = false;  // as the store last reported
   BootTime grace_ended_at_;
+  BootTime expected_grace_end_;  // by the latest report that was no end
 };
 
 }  // namespace holdfast::engine

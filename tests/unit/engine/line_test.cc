@@ -395,18 +395,23 @@ TEST(Line, ALateRefusalDoesNotRestartAGracePeriod) {
   EXPECT_TRUE(rig.Answer<Grant>(2, waiting).has_value());
 }
 
-TEST(Line, ALateReportOfAGracePeriodIsNotAnotherPeriod) {
+TEST(Line, AGracePeriodThatGoesOnIsCountedOnce) {
   EngineRig rig;
-  const auto report = [&rig](absl::Duration remaining) {
-    rig.engine().OnStoreEvent({StoreEvent::Kind::kGrace, {}, remaining, ""}, rig.now());
-    rig.Pass(remaining);
+  const auto report = [&rig](double remaining, double then_pass) {
+    rig.engine().OnStoreEvent({StoreEvent::Kind::kGrace, {}, absl::Seconds(remaining), ""},
+                              rig.now());
+    rig.Pass(absl::Seconds(then_pass));
     return rig.engine().telemetry().store.grace_periods;
   };
-  report(absl::Seconds(2));
-  report(absl::ZeroDuration());
-  EXPECT_EQ(report(absl::Milliseconds(200)), 1);
-  report(absl::ZeroDuration());
-  EXPECT_EQ(report(absl::Seconds(2)), 2);
+  report(4, 2);
+  report(0, 0);
+  EXPECT_EQ(report(2, 2), 1);  // another shard's part of it
+  report(0, 0);
+  EXPECT_EQ(report(0.2, 0.2), 1);  // a late report
+  report(0, 0);
+  EXPECT_EQ(report(4, 0), 2);
+  report(0, 1.5);
+  EXPECT_EQ(report(2, 0), 3);
 }
 
 TEST(Line, ARefusalInAnotherGracePeriodCounts) {

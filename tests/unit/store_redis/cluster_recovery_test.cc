@@ -52,5 +52,38 @@ TEST_F(NewPrimary, WasUnusedAtTheOlderOfTheLastMapAndEachPrimarysLastPoll) {
   EXPECT_EQ(topology_.CompleteAt(), mapped_at - absl::Seconds(1));
 }
 
+class ShardThatAdmits : public NewPrimary {
+ protected:
+  ShardThatAdmits() {
+    shard_.primary = &node_;
+    shard_.SetRouted(true);
+    EXPECT_TRUE(recovery_.OnStoreUp(now_).empty());
+  }
+
+  // Returns what remains of the grace period, by the last report.
+  absl::Duration RefuseThenAdmit() {
+    EXPECT_FALSE(recovery_.OnShardRefuses(node_, absl::Seconds(62), "", now_).empty());
+    absl::Duration remaining = absl::InfiniteDuration();
+    for (const auto& effect : recovery_.OnShardAdmits(shard_, now_ + absl::Seconds(1))) {
+      if (const auto* const event = std::get_if<StoreEvent>(&effect)) remaining = event->remaining;
+    }
+    return remaining;
+  }
+
+  const BootTime now_ = BootTime() + absl::Hours(1);
+  NodeState& node_ = *topology_.WithId("a");
+  uint64_t last_repeat_id_ = 0;
+  Shard shard_{{}, &last_repeat_id_};
+};
+
+TEST_F(ShardThatAdmits, EndsThePauseThatItCaused) {
+  EXPECT_EQ(RefuseThenAdmit(), absl::ZeroDuration());
+}
+
+TEST_F(ShardThatAdmits, DoesNotEndTheGracePeriodOfItsSlots) {
+  EXPECT_FALSE(recovery_.OnGrace(node_, absl::Seconds(60), "", now_).empty());
+  EXPECT_EQ(RefuseThenAdmit(), absl::Seconds(59));
+}
+
 }  // namespace
 }  // namespace holdfast::redis

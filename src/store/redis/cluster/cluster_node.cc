@@ -140,7 +140,8 @@ std::optional<Result> ClusterNode::Refusal(const StoreRequest& request) {
   if (shard == nullptr) return std::nullopt;
   std::optional<Result> refusal = ShardRegistry::Of(*shard).Refusal(request);
   if (refusal.has_value() && std::holds_alternative<InGrace>(*refusal)) {
-    NoteGrace(std::get<InGrace>(*refusal).remaining, kNotRegistered);
+    cluster_.Apply(cluster_.recovery().OnShardRefuses(*this, std::get<InGrace>(*refusal).remaining,
+                                                      kNotRegistered, clock_.Now()));
   }
   return refusal;
 }

@@ -368,6 +368,7 @@ ClusterRecovery::Effects ClusterRecovery::OnShardLostData(Shard& shard, const st
 ClusterRecovery::Effects ClusterRecovery::OnShardComplete(Shard& shard, BootTime now) {
   if (!shard.routed() || shard.primary->grace_until <= now) return {};
   if (ProofOf(shard).has_value() && KnowsMigrationsOf(*shard.primary)) {
+    shard.primary->slots_grace_until = BootTime();
     ReopenSlots(*shard.primary, now);
   } else if (shard.primary->history.all_daemons_register()) {
     // The proof is a moment older than the node's record, or another node has not been polled yet.
@@ -376,8 +377,16 @@ ClusterRecovery::Effects ClusterRecovery::OnShardComplete(Shard& shard, BootTime
   return TakeEffects();
 }
 
+ClusterRecovery::Effects ClusterRecovery::OnShardRefuses(NodeState& node, absl::Duration remaining,
+                                                         const std::string& why, BootTime now) {
+  if (!node.dropped) ExtendPause(node, remaining, why, now);
+  return TakeEffects();
+}
+
 ClusterRecovery::Effects ClusterRecovery::OnShardAdmits(const Shard& shard, BootTime now) {
-  if (shard.routed()) ReopenSlots(*shard.primary, now);
+  if (!shard.routed()) return {};
+  ReopenSlots(*shard.primary, now);
+  if (shard.primary->grace_until > now) AdvanceProof(shard.primary->shard);
   return TakeEffects();
 }
 
@@ -399,6 +408,12 @@ ClusterRecovery::Effects ClusterRecovery::OnGrace(NodeState& node, absl::Duratio
 
 void ClusterRecovery::ExtendGrace(NodeState& node, absl::Duration remaining, const std::string& why,
                                   BootTime now) {
+  node.slots_grace_until = std::max(node.slots_grace_until, now + remaining);
+  ExtendPause(node, remaining, why, now);
+}
+
+void ClusterRecovery::ExtendPause(NodeState& node, absl::Duration remaining, const std::string& why,
+                                  BootTime now) {
   if (remaining <= absl::ZeroDuration()) return;
   const bool is_longest = remaining >= RemainingGrace(now) + kGraceTolerance;
   if (now + remaining >= node.grace_until + kGraceTolerance) {
@@ -408,9 +423,9 @@ void ClusterRecovery::ExtendGrace(NodeState& node, absl::Duration remaining, con
   if (is_longest) ReportGrace(why, now);
 }
 
-// Forgets the node's grace period. Its slots are opened again, and report what remains.
+// Ends the wait for the node's shard. Its slots are opened again, and report what remains.
 void ClusterRecovery::ReopenSlots(NodeState& node, BootTime now) {
-  node.grace_until = BootTime();
+  node.grace_until = node.slots_grace_until;
   effects_.emplace_back(ToNode{&node, ToNode::kCloseSlots});
   if (!store_up_) return;
   // Only the end of a grace period wakes the waiters.
@@ -427,7 +442,7 @@ ClusterRecovery::Effects ClusterRecovery::EndGrace(BootTime now) {
     effects_.emplace_back(EndShardGrace{shard.get()});
   }
   for (const auto& [key, node] : topology_.nodes) {
-    node->grace_until = BootTime();
+    node->grace_until = node->slots_grace_until = BootTime();
     effects_.emplace_back(ToNode{node.get(), ToNode::kCloseSlots});
   }
   effects_.emplace_back(SetTimer{absl::ZeroDuration()});

@@ -154,7 +154,10 @@ class ClusterRecovery {
   [[nodiscard]] Effects OnShardLostData(Shard& shard, const std::string& why);
   // Shard::complete_at() has advanced.
   [[nodiscard]] Effects OnShardComplete(Shard& shard, BootTime now);
-  // The shard's Recovery admits acquires again after it has refused one.
+  // The Recovery of the node's shard has refused an acquire, and will for up to `remaining`.
+  [[nodiscard]] Effects OnShardRefuses(NodeState& node, absl::Duration remaining,
+                                       const std::string& why, BootTime now);
+  // It admits acquires again. A grace period of the slots goes on.
   [[nodiscard]] Effects OnShardAdmits(const Shard& shard, BootTime now);
 
   // ---- Grace periods
@@ -194,6 +197,7 @@ class ClusterRecovery {
   bool KnowsMigrationsOf(const NodeState& node) const;
 
   void ExtendGrace(NodeState& node, absl::Duration remaining, const std::string& why, BootTime now);
+  void ExtendPause(NodeState& node, absl::Duration remaining, const std::string& why, BootTime now);
   void ReopenSlots(NodeState& node, BootTime now);
   void ReportGrace(const std::string& why, BootTime now);
   void ReportLoss(const std::string& why);

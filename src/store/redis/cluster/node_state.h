@@ -122,9 +122,10 @@ struct NodeState {
   int anchor = kNoSlot;    // the slot that holds its shard's marker and registry (topology.h)
   Shard* shard = nullptr;  // the shard whose primary it is, or last was
 
-  BootTime moved_at;      // when one of its slots last arrived or was migrating
-  BootTime gave_slot_at;  // when this daemon last saw one of them go to another node
-  BootTime grace_until;   // when the last known grace period of its slots ends
+  BootTime moved_at;           // when one of its slots last arrived or was migrating
+  BootTime gave_slot_at;       // when this daemon last saw one of them go to another node
+  BootTime grace_until;        // when the last known grace period of its slots ends
+  BootTime slots_grace_until;  // the same, without this daemon's wait for the shard to admit it
 };
 
 }  // namespace holdfast::redis
