@@ -51,6 +51,9 @@ void RecordJobRefusal(const AcquireFields& command, const KeyName& name, Session
     event.not_acquired = static_cast<uint8_t>(none->why.reason);
   } else if (const auto* const status = std::get_if<absl::Status>(&response)) {
     event.error = ReasonOf(*status);
+    // A run that gets a signal while it waits closes its session.
+    if (session != nullptr && event.error == Reason::kSessionNotFound)
+      event.error = Reason::kCancelled;
   }
   AddJobEvent(std::move(event), command, session, env);
 }

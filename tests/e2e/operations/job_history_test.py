@@ -155,6 +155,17 @@ def test_a_run_that_returns_a_late_grant_was_cancelled(pair, kind):
         assert wait_for_events(daemon, "report", "refused")[0]["reason"] == "cancelled"
 
 
+def test_a_run_that_gets_a_signal_while_it_waits_was_cancelled(pair, stack):
+    with UnaryClient(pair[0].address) as client:
+        client.acquire("report", lease=60)
+        job = stack.enter_context(start_holdfast(pair[0].address, "run", "report", "--wait=1m", "--", "true", env={"CI": "1"}))
+        job.err.wait_for("waiting for report")
+        until(lambda: json.loads(holdfast(pair[0].address, "--json", "inspect", "report").stdout)["waiters"], TIMEOUT, "it waits")
+        job.signal(signal.SIGTERM)
+        job.wait()
+        until(lambda: [event["reason"] for event in history(pair[1], "report")] == ["cancelled"], TIMEOUT, "it was cancelled")
+
+
 def test_a_run_that_moves_ends_at_its_next_daemon(pair, stack):
     first, second = pair
     job = start_job(stack, f"{first.address},{second.address}", "report")
