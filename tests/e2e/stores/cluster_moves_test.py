@@ -42,11 +42,11 @@ def open_slot(cluster, arrived):
     return slot, target
 
 
-def first_decision(client, key):
+def first_decision(client, key, wait=None):
     """What the store says about the key once it can be reached."""
     def decision():
         try:
-            return outcome(client.try_acquire(key, lease=0.1))
+            return outcome(client.try_acquire(key, lease=0.1, wait=wait))
         except Refused as refused:
             return refused.reason if refused.reason == "GRACE_PERIOD" else None
     return until(decision, 20, "the slot is served")
@@ -115,7 +115,7 @@ def test_a_slot_that_moves_right_after_a_flush_has_a_grace_period(cluster, start
     assert first_decision(rival, key) == "GRACE_PERIOD"
 
 
-@pytest.mark.parametrize(("fault", "decision"), [(None, "BUSY"), ("restart", "GRACE_PERIOD"), ("flush", "GRACE_PERIOD")])
+@pytest.mark.parametrize(("fault", "decision"), [(None, "WAIT_EXPIRED"), ("restart", "GRACE_PERIOD"), ("flush", "GRACE_PERIOD")])
 def test_a_node_whose_arrival_a_daemon_missed_pauses_only_if_it_has_lost_data(cluster, start, fault, decision):
     key = cluster.key_at(cluster.servers[0])
     (first, holder), (second, rival) = start(), start()
@@ -132,7 +132,8 @@ def test_a_node_whose_arrival_a_daemon_missed_pauses_only_if_it_has_lost_data(cl
     elif fault == "flush":
         cluster.ask(target, "FLUSHALL")
     second.program.go_on()
-    assert first_decision(rival, key) == decision
+    # The daemon also pauses for a moment, until the new shard's replica knows it.
+    assert first_decision(rival, key, wait=2) == decision
 
 
 def test_a_daemon_stores_the_grace_period_of_a_moved_slot_for_one_that_missed_the_move(cluster, start):
