@@ -25,6 +25,7 @@ void Scenario::Run() {
   if (in_cluster_ && world_.Chance(20)) RestartWithSlowClock();
   if (in_cluster_ && world_.Chance(30)) AddShardThatLosesData();
   if (in_cluster_ && world_.Chance(15)) RollBackNewShard();
+  if (in_cluster_ && world_.Chance(15)) HideFlush();
   if (max_lease_ == redis::kLeastKnownLease && has_sentinels_) {
     // With a shorter lease, a wait or the allowance for gossip outlasts every promise.
     world_.Chance(50) ? CutOffNewDaemon() : CutForLong();

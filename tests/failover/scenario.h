@@ -84,6 +84,7 @@ class Scenario {
   void FlushScripts() { servers_.PrimaryOf(AnyShard()).scripts.clear(); }
   void AddShardThatLosesData();
   void RollBackNewShard();
+  void HideFlush();
   void MigrateSlot();
   void ReassignSlots();
   void DrainAll();

@@ -366,6 +366,7 @@ Value Servers::Redirect(Server& server, bool asking, const Args& keys) {
 }
 
 std::string Servers::Info(Server& server, const std::string& section) {
+  ++server.calls["info"];
   if (section == "stats") return absl::StrCat("evicted_keys:", server.evicted_keys, "\r\n");
   if (section == "server") {
     return absl::StrCat("redis_version:7.0.15\r\nredis_mode:",

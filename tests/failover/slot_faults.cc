@@ -88,6 +88,23 @@ void Scenario::AddShardThatLosesData() {
   world_.Run(max_lease_);
 }
 
+// CONFIG RESETSTAT follows a flush, and leaves the statistics as an earlier reset left them.
+void Scenario::HideFlush() {
+  world_.Count("hidden flush");
+  const size_t shard = AnyShard();
+  Server& primary = servers_.PrimaryOf(shard);
+  primary.calls = {{"config|resetstat", 1}};
+  world_.Run(2 * max_lease_ + absl::Seconds(5));
+  StartDaemonThatKnowsNoSlot();
+  world_.Note("* flush and reset of ", primary.host);
+  primary.data = {};
+  primary.calls = {{"config|resetstat", 1}};
+  servers_.OnWrite(primary);
+  const size_t target = AnyShard();
+  if (target != shard && world_.Chance(50)) MoveSlots(shard, target, kSlotsThatStay);
+  world_.Run(max_lease_);
+}
+
 void Scenario::MigrateSlot() {
   const size_t target = AnyShard();
   for (size_t i = 1 + world_.Below(4); i > 0; --i) BeginMigration(AnySlot(), target);

@@ -83,7 +83,7 @@ MUTANTS = [
     ("restarted-successor", ("unit_store_redis", "NewPrimary.*"), "cluster_recovery.cc", " && with_slots.contains(source->place.id)", ""),
     ("unpolled-migration", ("unit_store_redis", "NewPrimary.*"), "topology.cc", "std::min(at, polled_at)", "map_asked_at_"),
     ("uptime-rounded-up", ("unit_store_redis", "NodeHistory.*"), "server_info.cc", ") - absl::Seconds(1);", ");"),
-    ("step-ages-a-loss", ("unit_store_redis", "NodeHistory.*"), "node_state.cc", "if (losses != losses_) intact_for", "if (false) intact_for"),
+    ("step-ages-a-loss", ("unit_store_redis", "NodeHistory.*"), "node_state.cc", "if (was_reset || losses != losses_) intact_for", "if (false) intact_for"),
     ("nested-release-frees", ENGINE, "releases.cc", "command.nested && hold->count ==", "false && hold->count =="),
     ("takeover-overtakes-release", ELSEWHERE, "resumes.cc", "if (HasPendingRelease(", "if (false && HasPendingRelease("),
     ("failed-set-keeps-key", ELSEWHERE, "acquire_sets.cc", "!IsMember(*hold)", "false"),
@@ -229,6 +229,9 @@ REMOVED_RULES = [
     ("restarted-new-node", CLUSTER, [("node_state.cc", "started_by_ > time || ", "")]),
     ("postponed-opening", CLUSTER, [("slot_gate.cc", "At(number).postponed = true;", "")]),
     ("flushed-new-node", CLUSTER, [("node_state.cc", " || was_flushed", "")]),
+    ("reset-dates-a-flush", CLUSTER, [("meet.lua", "elseif not was_reset then", "else")]),
+    ("reset-opens-a-slot", CLUSTER, [("open_slot.lua", "if was_reset or lost", "if lost")]),
+    ("reset-before-a-move", CLUSTER, [("cluster_recovery.cc", "lost_at_ = std::max(lost_at_, node.history.reset_at());", "")]),
     ("misdated-restart", CLUSTER, [("node_state.cc", "= since < restarted_after_;", "= false;")]),
     # A daemon that stops cleanly is waited for if it has yet to reclaim its locks.
     ("sign-off", ADDRESS, [
@@ -239,7 +242,7 @@ REMOVED_RULES = [
         ("cluster_store.cc", "to.cautious_clock().Inherit(former_clocks_, clock_.Now());", "")]),
     # Each of these two rules is enough for a daemon that knew the previous process.
     ("uptime-with-a-step", ("cluster", "--seeds=141", "--steps=interrupt-migration:7:1,clock-step:11:0.5,fix:0:3"), [
-        ("node_state.cc", "if (losses != losses_) intact_for -=", "if (false) intact_for -="),
+        ("node_state.cc", "if (was_reset || losses != losses_) intact_for -=", "if (false) intact_for -="),
         ("node_state.cc", "= since < restarted_after_;", "= false;")]),
     ("other-cluster", ("etcd", "--seeds=1,3,4"), [
         ("cluster_pin.cc", "if (id != pinned_) {", "if (false) {"),

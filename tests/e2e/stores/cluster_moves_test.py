@@ -115,6 +115,22 @@ def test_a_slot_that_moves_right_after_a_flush_has_a_grace_period(cluster, start
     assert first_decision(rival, key) == "GRACE_PERIOD"
 
 
+@pytest.mark.parametrize(("flushed", "moved", "decision"), [(False, False, "BUSY"), (True, False, "GRACE_PERIOD"),
+                                                            (True, True, "GRACE_PERIOD")])
+def test_a_second_reset_of_the_statistics_hides_no_flush(cluster, start, flushed, moved, decision):
+    source, target = cluster.servers[:2]
+    key = cluster.key_at(source)
+    cluster.ask(source, "CONFIG RESETSTAT")
+    (first, holder), (_, rival) = start(), start()
+    holder.acquire(key, lease=MAX_LEASE, wait=2 * MAX_LEASE)
+    first.kill()
+    commands = cluster.clients[source].pipeline(transaction=False)
+    (commands.flushall() if flushed else commands).config_resetstat().execute()
+    if moved:
+        cluster.move(cluster.slot_of(key), target)
+    assert first_decision(rival, key) == decision
+
+
 @pytest.mark.parametrize(("fault", "decision"), [(None, "WAIT_EXPIRED"), ("restart", "GRACE_PERIOD"), ("flush", "GRACE_PERIOD")])
 def test_a_node_whose_arrival_a_daemon_missed_pauses_only_if_it_has_lost_data(cluster, start, fault, decision):
     key = cluster.key_at(cluster.servers[0])

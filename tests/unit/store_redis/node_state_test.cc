@@ -54,6 +54,33 @@ TEST(NodeHistory, AClockStepDoesNotAgeALoss) {
   EXPECT_EQ(history.intact_since(), AfterBoot(125));
 }
 
+TEST(NodeHistory, RemembersAResetUntilTheNextRecord) {
+  NodeHistory history;
+  Connect(history, "first", 100, 500);
+  history.OnInfoCalls(50, AfterBoot(101));
+  EXPECT_EQ(history.least_info_calls(), 50U);
+  history.OnInfoCalls(2, AfterBoot(102));
+  history.OnInfoCalls(80, AfterBoot(103));
+  EXPECT_EQ(history.reset_at(), AfterBoot(102));
+  EXPECT_GT(history.least_info_calls(), 80U);
+
+  // Another daemon has dated the loss, and the server's clock then stepped forward.
+  const absl::Duration step = absl::Hours(1);
+  history.OnRecord(step + absl::Seconds(2), step, "0", /*unregistered=*/false, AfterBoot(104));
+  EXPECT_EQ(history.intact_since(), AfterBoot(102));
+  EXPECT_EQ(history.least_info_calls(), 80U);
+}
+
+TEST(NodeHistory, ARestartIsNoReset) {
+  NodeHistory history;
+  Connect(history, "first", 100, 500);
+  history.OnInfoCalls(50, AfterBoot(101));
+  Connect(history, "second", 130, 20);
+  history.OnInfoCalls(2, AfterBoot(131));
+  EXPECT_EQ(history.reset_at(), BootTime());
+  EXPECT_EQ(history.least_info_calls(), 2U);
+}
+
 TEST(NodeHistory, DatesAStartByTheEndOfItsSecond) {
   ServerInfo server;
   ParseInfo("second_repl_offset:-1\r\nserver_time_usec:77250000\r\nuptime_in_seconds:3\r\n",

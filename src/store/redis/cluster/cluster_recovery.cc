@@ -169,6 +169,8 @@ ClusterRecovery::Effects ClusterRecovery::OnActivity(NodeState& node, SlotActivi
   // The nodes that were there at the start got their slots with ADDSLOTS too.
   if ((was_polled || node.joined) && after.addslots_calls > before.addslots_calls) lost_at_ = now;
   if (was_polled && after.flush_calls > before.flush_calls) lost_at_ = now;
+  // A reset of the statistics may have hidden either.
+  lost_at_ = std::max(lost_at_, node.history.reset_at());
   for (const Migration& migration : before.migrations) {
     if (!HasMigration(after, migration)) NoteMigration(migration, /*changed=*/true, now);
   }

@@ -162,8 +162,9 @@ void NodeMonitor::ReadHiddenRecord(int slot, const Then& then) {
 std::vector<std::string> NodeMonitor::RecordArguments(int slot, const Handshake::Evidence& evidence,
                                                       bool lacks_grant) const {
   static_assert(call_arg::kMarker == 1 && meet_arg::kKnownFor == 2 && meet_arg::kLosses == 3 &&
-                meet_arg::kPromoted == 4 && meet_arg::kLacksGrant == 5 && meet_arg::kSameFor == 6 &&
-                meet_arg::kReplicas == 7 && meet_arg::kMayLag == 8);
+                meet_arg::kInfoCalls == 4 && meet_arg::kPromoted == 5 &&
+                meet_arg::kLacksGrant == 6 && meet_arg::kSameFor == 7 && meet_arg::kReplicas == 8 &&
+                meet_arg::kMayLag == 9);
   const NodeHistory& history = state_.history;
   const int64_t intact_ms = absl::ToInt64Milliseconds(clock_.Now() - history.intact_since());
   return {"1",
@@ -171,6 +172,7 @@ std::vector<std::string> NodeMonitor::RecordArguments(int slot, const Handshake:
           history.incarnation(),
           history.losses().empty() ? "" : absl::StrCat(intact_ms),
           history.losses(),
+          absl::StrCat(history.least_info_calls()),
           std::string(history.was_promoted() ? kYes : ""),
           std::string(lacks_grant ? kYes : ""),
           evidence.same_for,
@@ -202,6 +204,8 @@ void NodeMonitor::OnRecord(const redisReply& reply, const Then& then) {
     const int64_t server_ms = reply.element[met_row::kNow]->integer;
     const int64_t cautious_ms =
         node_.server_clock().cautious_clock().At(*record_read_at_).value_or(server_ms);
+    state_.history.OnInfoCalls(static_cast<uint64_t>(reply.element[met_row::kInfoCalls]->integer),
+                               *record_read_at_);
     state_.history.OnRecord(absl::Milliseconds(reply.element[met_row::kIntactFor]->integer),
                             absl::Milliseconds(std::max<int64_t>(server_ms - cautious_ms, 0)),
                             std::string(TextOf(reply.element[met_row::kLosses])),
@@ -239,6 +243,7 @@ void NodeMonitor::BeginPoll() {
 }
 
 void NodeMonitor::OnStatistics(absl::string_view statistics, BootTime asked_at) {
+  state_.history.OnInfoCalls(CallsOf("info", statistics), clock_.Now());
   SlotActivity activity{.migrate_calls = CallsOf("migrate", statistics),
                         .addslots_calls = CallsOf("cluster|addslots", statistics) +
                                           CallsOf("cluster|addslotsrange", statistics),

@@ -2,6 +2,7 @@
 #include "src/store/redis/cluster/node_state.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace holdfast::redis {
 
@@ -32,13 +33,22 @@ void NodeHistory::OnHandshake(const ServerInfo& server, BootTime now) {
   promoted_ = server.was_promoted();
   started_by_ = now - server.LeastAge();
   losses_.clear();
+  info_calls_ = 0;
+  reset_since_record_ = false;
   intact_since_ = now;
+}
+
+void NodeHistory::OnInfoCalls(uint64_t calls, BootTime now) {
+  if (calls >= std::exchange(info_calls_, calls)) return;
+  reset_since_record_ = true;
+  reset_at_ = now;
 }
 
 void NodeHistory::OnRecord(absl::Duration intact_for, absl::Duration clock_step, std::string losses,
                            bool unregistered, BootTime now) {
+  const bool was_reset = std::exchange(reset_since_record_, false);
   // A loss that is already known has its time, by this machine's clock.
-  if (losses != losses_) intact_for -= std::min(intact_for, clock_step);
+  if (was_reset || losses != losses_) intact_for -= std::min(intact_for, clock_step);
   const BootTime since = now - intact_for;
   if (!losses_.empty() && losses != losses_) ++versions_;
   if (losses_.empty()) misdates_restart_ = since < restarted_after_;

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <limits>
 #include <optional>
 #include <string>
 #include <utility>
@@ -34,6 +35,10 @@ class NodeHistory {
   // has stepped forward lately, which `intact_for` may include.
   void OnRecord(absl::Duration intact_for, absl::Duration clock_step, std::string losses,
                 bool unregistered, BootTime now);
+  // The count of INFO calls in the server's statistics. It falls only by CONFIG RESETSTAT, which
+  // can hide a flush. Pass each count in the order of the responses, and a record's before
+  // OnRecord().
+  void OnInfoCalls(uint64_t calls, BootTime now);
   // The server has responded to a request that was sent at `sent`.
   void OnResponse(BootTime sent) { seen_ = {run_id_, sent}; }
   // `former` is the history of the same node at another address.
@@ -48,6 +53,12 @@ class NodeHistory {
   const std::string& incarnation() const { return incarnation_; }
   // The server's flush statistics (losses.lua); empty: not known.
   const std::string& losses() const { return losses_; }
+  // If the server counts fewer INFO calls, its statistics were reset since the last OnRecord().
+  uint64_t least_info_calls() const {
+    return reset_since_record_ ? std::numeric_limits<uint64_t>::max() : info_calls_;
+  }
+  // When this daemon last noticed a reset of the statistics.
+  BootTime reset_at() const { return reset_at_; }
   BootTime intact_since() const { return intact_since_; }
   bool hides_an_id() const { return hides_an_id_; }
   bool was_promoted() const { return promoted_; }
@@ -75,6 +86,9 @@ class NodeHistory {
   bool promoted_ = false;
   bool unregistered_ = false;
   std::string losses_;
+  uint64_t info_calls_ = 0;
+  bool reset_since_record_ = false;
+  BootTime reset_at_;
   std::optional<BootTime> started_by_;
   BootTime intact_since_;
   BootTime unverified_at_;

@@ -286,9 +286,10 @@ enum Cell : size_t {
   kUnregistered,   // a daemon of a release without shard registries may be running
   kDoubt,          // why a server that hides an id may have lost data just now; or empty
   kNow,
+  kInfoCalls,  // from its command statistics; like a token, it may need more than 32 bits
   kCells
 };
-inline constexpr absl::string_view kShape = "ntstbst";
+inline constexpr absl::string_view kShape = "ntstbstk";
 }  // namespace met_row
 namespace shard_row {  // of check_shard.lua
 enum Cell : size_t { kNow = 1, kComplete, kToken, kCells };

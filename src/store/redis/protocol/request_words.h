@@ -118,6 +118,7 @@ enum Position : size_t {
   kMaxLease,  // the greatest --max-lease among the daemons
   kCautious,
   kProtectedFor,  // what remains of a grace period that the shard's roster has ended
+  kInfoCalls,     // as in meet_arg
   kEnd
 };
 }
@@ -125,6 +126,7 @@ namespace meet_arg {
 enum Position : size_t {
   kKnownFor = call_arg::kNext,  // since the server may last have lost data, as this daemon knows it
   kLosses,                      // the server's flush statistics at that time
+  kInfoCalls,                   // NodeHistory::least_info_calls()
   kPromoted,                    // kYes: the server was a replica
   kLacksGrant,                  // kYes: the server lacks the last grant that it made to this daemon
   kSameFor,                     // these three as in open_arg

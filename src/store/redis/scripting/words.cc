@@ -146,6 +146,8 @@ absl::Span<const Word> SharedWords() {
       {"SLOT_SEEN", LuaIndex(slot_arg::kSeen), Side::kBoth},
       {"SLOT_VOUCHED", LuaIndex(slot_arg::kVouched), Side::kBoth},
       {"SLOT_TOKEN", LuaIndex(slot_arg::kToken), Side::kBoth},
+      {"SLOT_INFO_CALLS", LuaIndex(slot_arg::kInfoCalls), Side::kBoth},
+      {"MEET_INFO_CALLS", LuaIndex(meet_arg::kInfoCalls), Side::kBoth},
       {"MEET_KNOWN_FOR", LuaIndex(meet_arg::kKnownFor), Side::kBoth},
       {"MEET_LOSSES", LuaIndex(meet_arg::kLosses), Side::kBoth},
       {"MEET_PROMOTED", LuaIndex(meet_arg::kPromoted), Side::kBoth},

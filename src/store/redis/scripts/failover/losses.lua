@@ -1,8 +1,10 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- How often the server was told to forget data, by its own statistics, as a text to compare.
-return function()
+-- A second CONFIG RESETSTAT can restore that text. So it also returns whether the server has counted fewer INFO calls than
+-- `least_info_calls`, which only a reset explains, and that count.
+return function(least_info_calls)
   local stats, text = redis.pcall('INFO', 'commandstats'), ''
-  if type(stats) ~= 'string' then return 'unknown' end
+  if type(stats) ~= 'string' then return 'unknown', false, 0 end
   -- A plain search costs a fraction of an unanchored pattern.
   local function calls(command, pattern)
     local _, last = string.find(stats, 'cmdstat_' .. command .. ':calls=', 1, true)
@@ -15,5 +17,6 @@ return function()
   for _, command in ipairs({'cluster|flushslot', 'sflush'}) do
     text = text .. (calls(command, '^[1-9]%d*,') or '')
   end
-  return text
+  local info_calls = tonumber(calls('info', '^%d+') or 0)
+  return text, info_calls < tonumber(least_info_calls or 0), info_calls
 end

@@ -2,14 +2,15 @@
 -- For how long a server of a cluster has been what it is and has lost no data, as far as anybody knows. Daemons remember it
 -- for each other here, since a server does not tell when it was promoted.
 -- KEYS: the server's own record, in a slot that it has
--- ARGV: MARKER (of the server, without an opening), MEET_KNOWN_FOR, MEET_LOSSES, MEET_PROMOTED, and for hidden_loss.lua
--- MEET_LACKS_GRANT, MEET_SAME_FOR, MEET_REPLICAS, MEET_MAY_LAG
+-- ARGV: MARKER (of the server, without an opening), MEET_KNOWN_FOR, MEET_LOSSES, MEET_INFO_CALLS, MEET_PROMOTED, and for
+-- hidden_loss.lua MEET_LACKS_GRANT, MEET_SAME_FOR, MEET_REPLICAS, MEET_MAY_LAG
 -- Answers ANSWER_DONE, that in ms, its losses, the greatest max lease among the daemons, whether a daemon of a release
--- without shard registries may be running, the result of hidden_loss.lua, and the time.
+-- without shard registries may be running, the result of hidden_loss.lua, the time, and its count of INFO calls.
 local count_losses = require('losses')
 local hidden_loss = require('hidden_loss')
 
-local time, lost = redis.call('TIME'), count_losses()
+local lost, was_reset, info_calls = count_losses(ARGV[MEET_INFO_CALLS])
+local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
 local was = redis.call('HMGET', KEYS[STATE], STATE_INCARNATION, NODE_SINCE, NODE_LOSSES, STATE_MAX_LEASE, NODE_MAX_LEASE_UNTIL,
   NODE_UNREGISTERED_UNTIL)
@@ -17,7 +18,7 @@ local since = now
 -- Without replicas a server forgets its promotion after a while; its run id, in front, stays.
 if was[3] == lost and (was[1] == ARGV[MARKER] or string.match(was[1], '^[^:]*') == ARGV[MARKER]) then
   since = tonumber(was[2]) or now
-else
+elseif not was_reset then
   if ARGV[MEET_LOSSES] == lost then since = now - ARGV[MEET_KNOWN_FOR] end -- the record's slot has gone to another server
   if ARGV[MEET_PROMOTED] == '' and not string.find(lost, '[^0 ]') then
     -- It subtracts whole seconds, so it may claim one that it has only begun.
@@ -44,4 +45,4 @@ if MAX_LEASE >= greatest then
   greatest = MAX_LEASE
   redis.call('HSET', KEYS[STATE], STATE_MAX_LEASE, MAX_LEASE, NODE_MAX_LEASE_UNTIL, string.format(INT, now + 30000 + MAX_LEASE))
 end
-return {ANSWER_DONE, math.max(0, now - since), lost, greatest, unregistered_until > now and 1 or 0, doubt or '', now}
+return {ANSWER_DONE, math.max(0, now - since), lost, greatest, unregistered_until > now and 1 or 0, doubt or '', now, info_calls}

@@ -7,7 +7,8 @@
 -- any of the cluster, may have lost something), SLOT_LOSSES (of this server, when that was known), SLOT_LOST_FOR (ms since
 -- locks may have been lost while the slot moved; or empty), SLOT_SEEN (ms since it saw the marker; or empty),
 -- SLOT_VOUCHED (ms since the operator vouched that nobody holds; or empty),
--- SLOT_TOKEN, SLOT_MAX_LEASE (ms: the greatest that any node has reported lately), SLOT_CAUTIOUS, SLOT_PROTECTED_FOR
+-- SLOT_TOKEN, SLOT_MAX_LEASE (ms: the greatest that any node has reported lately), SLOT_CAUTIOUS, SLOT_PROTECTED_FOR,
+-- SLOT_INFO_CALLS
 -- Answers an opened_slot_row; or ANSWER_NEW_INCARNATION, now, 0: the server has lost data since it was met.
 local count_losses = require('losses')
 
@@ -22,7 +23,8 @@ local span = math.max(tonumber(st[4] or 0) or 0, MAX_LEASE, tonumber(ARGV[SLOT_M
 local grace = tonumber(st[3] or 0) or now + span -- what cannot be read may have been anything
 local why, grace_before, marker_gone = 'another daemon has found that data may be lost', grace, false
 if st[2] ~= inc then
-  if count_losses() ~= ARGV[SLOT_LOSSES] then return {ANSWER_NEW_INCARNATION, now, 0} end
+  local lost, was_reset = count_losses(ARGV[SLOT_INFO_CALLS])
+  if was_reset or lost ~= ARGV[SLOT_LOSSES] then return {ANSWER_NEW_INCARNATION, now, 0} end
   -- A server forgets that it was promoted, once it has had no replicas for long: a daemon may not have heard of it.
   if st[2] and string.match(st[2], '^[^:]+') == inc then inc = st[2] end
 end
