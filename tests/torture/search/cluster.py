@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """A Redis Cluster of three shards with a replica each."""
+import itertools
 import subprocess
 from contextlib import suppress
 from typing import ClassVar
@@ -69,8 +70,20 @@ class Cluster(RedisTopology):
             if self.is_available() and not self._has_open():
                 break
             self._forget([])  # a stalled server misses a FORGET, and redis-cli fixes nothing while a primary is unreachable
+            self._delete_stale_copies()
             with suppress(NotApplicable):
                 self.timeline.note(f"fix {self.fix(0)}")
+
+    def _delete_stale_copies(self) -> None:
+        """After a failover during a migration, a key can be on both nodes, and redis-cli gives up (docs/stores/cluster.md)."""
+        for slot, server in itertools.product(self._slots, self.servers):
+            owner = self._owner_of(slot)
+            if not owner or f"[{slot}-<-" not in (server.try_call("CLUSTER", "NODES") or ""):
+                continue
+            at_owner, at_server = (set(node.try_call("CLUSTER", "GETKEYSINSLOT", slot, 10000) or []) for node in (owner, server))
+            if server is not owner and (stale := at_owner & at_server):
+                self.timeline.note(f"{len(stale)} stale keys of slot {slot} are deleted on {server}")
+                server.call_each([command for key in stale for command in (("ASKING",), ("DEL", key))])
 
     def splits_of(self, tag: str, steps: list[tuple[float, float]]) -> list[tuple[float, float]]:
         return [(first, last) for first, last in steps for slot, moment, restarted in self._interruptions
