@@ -83,6 +83,7 @@ MUTANTS = [
     ("restarted-successor", ("unit_store_redis", "NewPrimary.*"), "cluster_recovery.cc", " && with_slots.contains(source->place.id)", ""),
     ("unpolled-migration", ("unit_store_redis", "NewPrimary.*"), "topology.cc", "std::min(at, polled_at)", "map_asked_at_"),
     ("uptime-rounded-up", ("unit_store_redis", "NodeHistory.*"), "server_info.cc", ") - absl::Seconds(1);", ");"),
+    ("refused-writer-blocks", ("unit_engine", "Pipelining.*"), "scheduler.cc", "if (of_try && !leaves_room)", "if (of_try)"),
     ("step-ages-a-loss", ("unit_store_redis", "NodeHistory.*"), "node_state.cc", "if (was_reset || losses != losses_) intact_for", "if (false) intact_for"),
     ("nested-release-frees", ENGINE, "releases.cc", "command.nested && hold->count ==", "false && hold->count =="),
     ("takeover-overtakes-release", ELSEWHERE, "resumes.cc", "if (HasPendingRelease(", "if (false && HasPendingRelease("),

@@ -195,7 +195,7 @@ void Grants::ScheduleWaiters(Key& key, const SharedText& owner, const Granted& g
       next != nullptr && ctx_.options.per_request_limits && next->command.limit > 0;
   const bool fits = next != nullptr && (granted.more_fit || may_have_larger_limit) &&
                     CanJoin(granted.mode, next->command.mode);
-  scheduler_.NoteGranted(key, fits);
+  scheduler_.NoteGranted(key, granted.mode, fits);
   if (next == nullptr) return;
   if (fits) return ctx_.agenda.NoteMayBeFree(key);
   const absl::Duration until_free = granted.lease_remaining + kAfterExpiry;
@@ -309,7 +309,7 @@ void Grants::OnBusy(Key& key, const KeyRequest& request, Busy busy) {
     return queue_.Respond(*attempt.waiter, HoldInDoubt());
   }
   CheckDisplaced(key, busy);
-  Scheduler::NoteRefused(key, request, /*is_busy=*/true);
+  Scheduler::NoteRefused(key, request, &busy);
   if (by_try || !busy.holders.empty()) {
     NoteHolders(key, std::move(busy.holders), request.sent, ctx_.now);
   }
@@ -339,7 +339,7 @@ void Grants::OnBusy(Key& key, const KeyRequest& request, Busy busy) {
 
 void Grants::OnGrace(Key& key, const KeyRequest& request, absl::Duration remaining) {
   remaining = ctx_.NoteGraceResponse(remaining, request.sent);
-  Scheduler::NoteRefused(key, request, /*is_busy=*/false);
+  Scheduler::NoteRefused(key, request, /*busy=*/nullptr);
   const AcquireAttempt& attempt = *request.attempt();
   shared_queue_.NoteEntered(key, attempt);
   if (attempt.waiter != nullptr && queue_.OnRefused(*attempt.waiter, /*in_grace=*/true)) {

@@ -68,6 +68,12 @@ bool IsRepeated(const KeyRequest& request, const StoreFailure& failure) {
   return owed && failure.kind != StoreFailureKind::kWrongType;
 }
 
+// A writer that readers keep out stands in no reader's way, unless it waits. Null: it has left.
+bool LeavesRoomForReaders(const Waiter* kept_out, Mode held) {
+  if (held != Mode::kShared) return false;
+  return kept_out == nullptr || (!kept_out->waits() && kept_out->command.mode != Mode::kShared);
+}
+
 // These two fill the request in place, because this is a hot path.
 void FillAcquire(const KeyRequest& request, uint64_t epoch, const Environment& env, AcquireOp& op) {
   const Waiter& waiter = NotNull(request.attempt()->waiter);
@@ -369,11 +375,11 @@ void Scheduler::RetryAt(Key& key, BootTime at) {
   ctx_.timers.Arm({TimerKind::kKey, key.id}, at, &schedule.timer_at);
 }
 
-void Scheduler::NoteGranted(Key& key, bool has_room) {
+void Scheduler::NoteGranted(Key& key, Mode held, bool has_room) {
   KeySchedule& schedule = key.mutable_schedule();
   const Waiter* const head = key.first_waiter();
   if (head == nullptr || TryInFlight(*head) == nullptr) schedule.again = false;
-  schedule.no_room = head != nullptr && !has_room;
+  schedule.no_room = head != nullptr && !has_room && !LeavesRoomForReaders(head, held);
   if (head == nullptr || !has_room) return;
   size_t to_add = RulesOf(head->command.mode).limited ? kTriesPerPermit : kMaxInFlightPerKey;
   size_t in_front = 0;
@@ -389,11 +395,13 @@ void Scheduler::NoteGranted(Key& key, bool has_room) {
   }
 }
 
-void Scheduler::NoteRefused(Key& key, const KeyRequest& request, bool is_busy) {
+void Scheduler::NoteRefused(Key& key, const KeyRequest& request, const Busy* busy) {
   const AcquireAttempt& attempt = *request.attempt();
   const bool of_try = attempt.kind == AttemptKind::kTry;
-  if (of_try) key.mutable_schedule().no_room = true;
-  if (!is_busy || attempt.waiter == nullptr || key.requests().low_priority.empty()) return;
+  const bool leaves_room = busy != nullptr && !busy->holders.empty() &&
+                           LeavesRoomForReaders(attempt.waiter, busy->holders.front().mode);
+  if (of_try && !leaves_room) key.mutable_schedule().no_room = true;
+  if (busy == nullptr || attempt.waiter == nullptr || key.requests().low_priority.empty()) return;
   const Waiter& waiter = *attempt.waiter;
   key.mutable_schedule().refusal = {.sent = request.sent,
                                     .mode = waiter.command.mode,

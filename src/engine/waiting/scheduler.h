@@ -54,9 +54,10 @@ class Scheduler {
   absl::Duration NextPoll();
   // The key was granted, so earlier signs that it may be free are stale. With `has_room`, the first
   // waiter can join the holders, and some behind it try too.
-  void NoteGranted(Key& key, bool has_room);
-  // The store has answered the attempt with Busy or InGrace, and only Busy answers other waiters.
-  static void NoteRefused(Key& key, const KeyRequest& request, bool is_busy);
+  void NoteGranted(Key& key, Mode held, bool has_room);
+  // The store has answered the attempt with `busy`, or with InGrace if that is null. Only Busy
+  // answers other waiters.
+  static void NoteRefused(Key& key, const KeyRequest& request, const Busy* busy);
   void OnTimer(LocalId key);
   // Subscribes to the key's releases, if it has waiters and another daemon may release it.
   void Subscribe(Key& key);

@@ -302,6 +302,37 @@ TEST_F(Pipelining, ARefusedTryOfAWriterKeepsNoReaderOut) {
   EXPECT_TRUE(rig_.Answer<Grant>(kChannel, reader));
 }
 
+// Each digit of `sequence` is a writer's try, a reader's try, a waiting reader, or a round trip.
+TEST_F(Pipelining, RefusedWritersKeepNoReaderOutInAnyOrder) {
+  constexpr int kSteps = 5;
+  rig_.HoldUp();
+  for (int sequence = 0; sequence < 4 << (2 * kSteps); ++sequence) {
+    SCOPED_TRACE(sequence);
+    const HoldRef other = AcquireElsewhere(absl::StrCat(kBob, sequence), Mode::kShared);
+    std::vector<uint64_t> readers;
+    std::vector<uint64_t> writers;
+    for (int step = 1; step <= kSteps; ++step) {
+      const int digit = (sequence >> (2 * step)) % 4;
+      if (digit == 3) {
+        rig_.Pass(absl::Milliseconds(1));
+        rig_.LetGoRoundTrip();
+        continue;
+      }
+      Acquire acquire = Fresh(digit == 2 ? kWait : absl::ZeroDuration(),
+                              digit == 0 ? Mode::kExclusive : Mode::kShared);
+      acquire.owner_is_derived = sequence % 2 == 0;
+      acquire.ordering = sequence % 4 < 2 ? Ordering::kFifo : Ordering::kBarging;
+      (digit == 0 ? writers : readers).push_back(Ask(std::move(acquire)));
+    }
+    RoundTripsUntil([&] { return rig_.held_up().empty(); });
+    ASSERT_EQ(CountOf<Grant>(readers), std::ssize(readers));
+    ASSERT_EQ(CountOf<NotAcquired>(writers), std::ssize(writers));
+    ReleaseAll(readers);
+    RoundTripsUntil([&] { return rig_.held_up().empty(); });
+    ReleaseElsewhere(other);
+  }
+}
+
 TEST_F(Pipelining, NamedOwnersThatAreNewShareARefusal) {
   AcquireElsewhere(kBob);
   rig_.HoldUp();
