@@ -60,10 +60,12 @@ def overlaps(uses, wiped_at, forward_steps, long_steps, starts):
                 yield "permits" if use.permits else "overlap", use.began, text
 
 
-def falling_tokens(uses):
+def falling_tokens(uses, among_readers):
     for of_key in _by_key(uses):
         for earlier, later in itertools.combinations([use for use in of_key if not use.reentry], 2):
             may_equal = earlier.shared and later.shared
+            if may_equal and not among_readers:
+                continue
             if earlier.began < later.sent and later.token + may_equal <= earlier.token:
                 yield "token", later.began, f"{later.key} went from {_name(earlier)} to {_name(later)}"
                 break
