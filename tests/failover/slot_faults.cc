@@ -98,10 +98,13 @@ void Scenario::HideFlush() {
   StartDaemonThatKnowsNoSlot();
   world_.Note("* flush and reset of ", primary.host);
   primary.data = {};
-  primary.calls = {{"config|resetstat", 1}};
+  const bool is_polled = world_.Chance(50);  // so often that the count of INFO calls does not fall
+  primary.calls = {{"config|resetstat", 1}, {"info", is_polled ? primary.calls["info"] : 0}};
   servers_.OnWrite(primary);
   const size_t target = AnyShard();
-  if (target != shard && world_.Chance(50)) MoveSlots(shard, target, kSlotsThatStay);
+  if (target != shard && world_.Chance(50)) {
+    MoveSlots(shard, target, is_polled || world_.Chance(50) ? kSlotsThatStay : 0);
+  }
   world_.Run(max_lease_);
 }
 

@@ -231,7 +231,8 @@ REMOVED_RULES = [
     ("postponed-opening", CLUSTER, [("slot_gate.cc", "At(number).postponed = true;", "")]),
     ("flushed-new-node", CLUSTER, [("node_state.cc", " || was_flushed", "")]),
     ("reset-dates-a-flush", CLUSTER, [("meet.lua", "elseif not was_reset then", "else")]),
-    ("reset-opens-a-slot", CLUSTER, [("open_slot.lua", "if was_reset or lost", "if lost")]),
+    ("reset-excuses-the-record", CLUSTER, [("node_monitor.cc", "slot == record_slot_", "false")]),
+    ("reset-opens-a-slot", CLUSTER, [("cluster_node.cc", "else if (!activity.was_reset) {", "else {")]),
     ("reset-before-a-move", CLUSTER, [("cluster_recovery.cc", "lost_at_ = std::max(lost_at_, node.history.reset_at());", "")]),
     ("misdated-restart", CLUSTER, [("node_state.cc", "= since < restarted_after_;", "= false;")]),
     # A daemon that stops cleanly is waited for if it has yet to reclaim its locks.

@@ -125,7 +125,10 @@ def test_a_second_reset_of_the_statistics_hides_no_flush(cluster, start, flushed
     holder.acquire(key, lease=MAX_LEASE, wait=2 * MAX_LEASE)
     first.kill()
     commands = cluster.clients[source].pipeline(transaction=False)
-    (commands.flushall() if flushed else commands).config_resetstat().execute()
+    (commands.flushall() if flushed else commands).config_resetstat()
+    for _ in range(1000):  # as many as before the reset
+        commands.info("server")
+    commands.execute()
     if moved:
         cluster.move(cluster.slot_of(key), target)
     assert first_decision(rival, key) == decision

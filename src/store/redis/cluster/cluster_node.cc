@@ -302,9 +302,10 @@ void ClusterNode::OpenSlot(int slot) {
   // Only the node itself can tell whether it got the slot with or without its data.
   if (PastOf(slot).moved_at >= activity.asked_at) {
     cluster_.Apply(cluster_.recovery().PollSources());
-    return monitor_.PollActivity([this, slot] { SendOpenSlot(slot); });
+  } else if (!activity.was_reset) {
+    return SendOpenSlot(slot);
   }
-  SendOpenSlot(slot);
+  monitor_.PollActivity([this, slot] { SendOpenSlot(slot); });
 }
 
 void ClusterNode::SendOpenSlot(int slot) {

@@ -170,6 +170,7 @@ ClusterRecovery::Effects ClusterRecovery::OnActivity(NodeState& node, SlotActivi
   if ((was_polled || node.joined) && after.addslots_calls > before.addslots_calls) lost_at_ = now;
   if (was_polled && after.flush_calls > before.flush_calls) lost_at_ = now;
   // A reset of the statistics may have hidden either.
+  if (was_polled && after.was_reset && !before.was_reset) lost_at_ = now;
   lost_at_ = std::max(lost_at_, node.history.reset_at());
   for (const Migration& migration : before.migrations) {
     if (!HasMigration(after, migration)) NoteMigration(migration, /*changed=*/true, now);

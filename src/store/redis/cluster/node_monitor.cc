@@ -2,6 +2,7 @@
 #include "src/store/redis/cluster/node_monitor.h"
 
 #include <algorithm>
+#include <limits>
 #include <utility>
 
 #include "absl/strings/match.h"
@@ -80,9 +81,9 @@ void NodeMonitor::OnTick() {
   if (asked && ++ticks_ % kTicksPerRecord == 0 && slot != kNoSlot) {
     // By its SHA, which costs the server less. Later commands may overtake it.
     connection_.CallScript(node_.scripts().meet_text(), RecordArguments(slot),
-                           [this, sent = clock_.Now()](const redisReply* reply) {
+                           [this, slot, sent = clock_.Now()](const redisReply* reply) {
                              ObserveClock(reply, sent);
-                             if (reply != nullptr) OnRecord(*reply, nullptr);
+                             if (reply != nullptr) OnRecord(slot, *reply, nullptr);
                            });
   }
   if (asked) ReadOtherDaemons();
@@ -121,7 +122,8 @@ void NodeMonitor::ReportMaxLease() {
 // ---- The node's record
 
 void NodeMonitor::ReadRecord(int slot, const Then& then) {
-  CallMeet(RecordArguments(slot), [this, then](const redisReply& reply) { OnRecord(reply, then); });
+  CallMeet(RecordArguments(slot),
+           [this, slot, then](const redisReply& reply) { OnRecord(slot, reply, then); });
 }
 
 void NodeMonitor::RefreshRecord() {
@@ -136,7 +138,7 @@ void NodeMonitor::ReadHiddenRecord(int slot, const Then& then) {
   const Handshake::Evidence evidence = node_.handshake().EvidenceOfLoss(
       record_read_at_.has_value() ? std::optional(clock_.Now() - *record_read_at_) : std::nullopt,
       node_.responder().acknowledgements().replica_may_lag());
-  const auto on_reply = [this, then](const redisReply& reply) {
+  const auto on_reply = [this, slot, then](const redisReply& reply) {
     last_grant_ = {};
     if (!HasCells(reply, met_row::kShape)) {
       state_.history.OnUnverified(clock_.Now());
@@ -144,7 +146,7 @@ void NodeMonitor::ReadHiddenRecord(int slot, const Then& then) {
                !doubt.empty()) {
       node_.log()(LogLevel::kWarn, doubt);
     }
-    OnRecord(reply, then);
+    OnRecord(slot, reply, then);
   };
   const Grant last = last_grant_;
   if (last.slot == kNoSlot) return CallMeet(RecordArguments(slot, evidence), on_reply);
@@ -166,13 +168,18 @@ std::vector<std::string> NodeMonitor::RecordArguments(int slot, const Handshake:
                 meet_arg::kLacksGrant == 6 && meet_arg::kSameFor == 7 && meet_arg::kReplicas == 8 &&
                 meet_arg::kMayLag == 9);
   const NodeHistory& history = state_.history;
+  // Statistics that were reset may excuse a missing record only if its slot has changed.
+  const bool needs_record =
+      state_.activity.was_reset && slot == record_slot_ && !history.losses().empty();
+  const uint64_t least_info_calls =
+      needs_record ? std::numeric_limits<uint64_t>::max() : history.least_info_calls();
   const int64_t intact_ms = absl::ToInt64Milliseconds(clock_.Now() - history.intact_since());
   return {"1",
           node_.layout().OfSlot(slot).NodeKey(),
           history.incarnation(),
           history.losses().empty() ? "" : absl::StrCat(intact_ms),
           history.losses(),
-          absl::StrCat(history.least_info_calls()),
+          absl::StrCat(least_info_calls),
           std::string(history.was_promoted() ? kYes : ""),
           std::string(lacks_grant ? kYes : ""),
           evidence.same_for,
@@ -196,11 +203,12 @@ void NodeMonitor::ObserveClock(const redisReply* reply, BootTime sent) {
   node_.server_clock().Observe(reply->element[met_row::kNow]->integer, sent);
 }
 
-void NodeMonitor::OnRecord(const redisReply& reply, const Then& then) {
+void NodeMonitor::OnRecord(int slot, const redisReply& reply, const Then& then) {
   // If the record's slot has gone, the next one that is opened here takes the record.
   const bool slot_gone = ReadSlotTrouble(TextOf(&reply)).kind != SlotTrouble::Kind::kNone;
   if (HasCells(reply, met_row::kShape)) {
     record_read_at_ = clock_.Now();
+    if (slot == cluster_.topology().FirstSlotOf(state_)) record_slot_ = slot;
     const int64_t server_ms = reply.element[met_row::kNow]->integer;
     const int64_t cautious_ms =
         node_.server_clock().cautious_clock().At(*record_read_at_).value_or(server_ms);
@@ -235,6 +243,7 @@ bool NodeMonitor::HasResponded(absl::string_view command, const redisReply* repl
 void NodeMonitor::BeginPoll() {
   poll_again_ = false;
   after_this_poll_ = std::exchange(after_next_poll_, {});
+  if (state_.activity.was_reset) RefreshRecord();
   polling_ = connection_.Call({"INFO", "commandstats"},
                               [this, now = clock_.Now()](const redisReply* reply) {
                                 if (HasResponded("INFO", reply)) OnStatistics(TextOf(reply), now);
@@ -247,6 +256,7 @@ void NodeMonitor::OnStatistics(absl::string_view statistics, BootTime asked_at) 
   SlotActivity activity{.migrate_calls = CallsOf("migrate", statistics),
                         .addslots_calls = CallsOf("cluster|addslots", statistics) +
                                           CallsOf("cluster|addslotsrange", statistics),
+                        .was_reset = CallsOf("config|resetstat", statistics) > 0,
                         .asked_at = asked_at};
   for (const char* command : {"flushall", "flushdb", "cluster|flushslot", "sflush"}) {
     activity.flush_calls += CallsOf(command, statistics);

@@ -43,7 +43,7 @@ class NodeMonitor {
   void RefreshRecord();
   // Reads the SlotActivity. `then` is called once a poll that began no earlier than this call has
   // ended, and not at all if the connection breaks. A node that refuses the commands counts as
-  // having no migration.
+  // having no migration. If its statistics were reset, a poll also reads its record.
   void PollActivity(Then then = nullptr);
 
   // The server has granted a lock in that slot. If a server that hides its ids later lacks this
@@ -71,7 +71,7 @@ class NodeMonitor {
   // So that an idle daemon knows the clock from before a step too.
   void ObserveClock(const redisReply* reply, BootTime sent);
   // With a null `then`, errors are ignored.
-  void OnRecord(const redisReply& reply, const Then& then);
+  void OnRecord(int slot, const redisReply& reply, const Then& then);
   bool HasResponded(absl::string_view command, const redisReply* reply);
   void BeginPoll();
   void OnStatistics(absl::string_view statistics, BootTime asked_at);
@@ -88,6 +88,7 @@ class NodeMonitor {
   int ticks_ = 0;
 
   std::optional<BootTime> record_read_at_;
+  int record_slot_ = kNoSlot;  // the node's first slot, when its record was last written
   Grant last_grant_;
   absl::Duration max_lease_;  // the greatest among the daemons, as the record last showed it
   absl::Duration reported_max_lease_;

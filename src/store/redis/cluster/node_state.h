@@ -103,6 +103,9 @@ struct SlotActivity {
   uint64_t migrate_calls = 0;
   uint64_t addslots_calls = 0;
   uint64_t flush_calls = 0;
+  // CONFIG RESETSTAT has run. Another one can restore all these counts, so only the node's record
+  // reliably shows a flush.
+  bool was_reset = false;
   // Unset: the server does not count subcommands.
   std::optional<uint64_t> setslot_calls = std::nullopt;
   BootTime asked_at = {};  // when the poll was sent; BootTime(): never
