@@ -253,6 +253,21 @@ TEST_P(LineTest, WhatWasClaimedIsNotPassedOn) {
   EXPECT_EQ(Do<Released>("b", Release(Waiter("b").hold)).handed_to, "c");
 }
 
+TEST_P(LineTest, ADaemonThatHasClaimedAndReleasedAKeyKeepsItsPlaceForOthers) {
+  const HoldRef other = Hold("other", "a");
+  Do<Granted>("a", Acquire(other));
+  AcquireOp waiter = Waiter("b", 1);
+  waiter.hold = Hold("other", "b");
+  Do<Busy>("b", waiter);
+  Take();
+  Wait("b");
+  Give();
+  Do<Granted>("b", Waiter("b"));
+  Do<Released>("b", Release(Waiter("b").hold));
+  PassOn("a", PassOnOp::Kind::kUnclaimed, {"b", 0});
+  EXPECT_EQ(Do<Released>("a", Release(other)).handed_to, "b");
+}
+
 TEST_P(LineTest, WhoOnlyAsksForHisOwnKeyClaimsNone) {
   Daemon("c");  // its start can outlast the time to claim
   Take();

@@ -301,8 +301,8 @@ Result LockTable::Do(const PassOnOp& op, BootTime now) {
   const bool writer_waits = record != nullptr && record->writer_until > now;
   if (op.kind == PassOnOp::Kind::kUnclaimed) {
     const bool may_join = has_room && !writer_waits;
-    const Place* const first = may_join ? lines_.First(op.name, now) : nullptr;
-    if (record == nullptr || (first != nullptr && first->daemon == daemon)) lines_.PassOver(daemon);
+    const Place* const first = record == nullptr || may_join ? lines_.First(op.name, now) : nullptr;
+    if (first != nullptr && first->daemon == daemon) lines_.PassOver(daemon);
     if (may_join) freed_.push_back({op.name, ""});
   } else {
     if (op.kind == PassOnOp::Kind::kLeaveAll) lines_.LeaveAll(op.name, daemon);

@@ -26,7 +26,7 @@ return function(call, request)
     redis.call('ZREM', state.beside(call, PREFIX_QUEUE, key), daemon .. '\31' .. request.place)
   elseif action == PASS_ON_LEAVE_ALL then -- entries further back go when the key is next reserved for the daemon
     queue.scan(state.beside(call, PREFIX_QUEUE, key), 500, function(of) return of == daemon and 'drop' end)
-  elseif action == PASS_ON_UNCLAIMED and (free or may_join and queue.first(call, key) == daemon) then
+  elseif action == PASS_ON_UNCLAIMED and (free or may_join) and queue.first(call, key) == daemon then
     local heard = tonumber(redis.call('HGET', call.alive, daemon)) or 0
     redis.pcall('HSET', call.alive, daemon, string.format(INT, -math.abs(heard)))
   end
