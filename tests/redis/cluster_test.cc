@@ -143,6 +143,7 @@ TEST_F(ClusterTest, AFlushOpensAGraceThatCountsFromThen) {
   RedisStoreOptions options = At(Url());
   options.max_lease = absl::Milliseconds(1500);
   auto client = Up(options);
+  loop_.RunFor(absl::Milliseconds(5));  // no_grace covers a loss in the millisecond of the start
   As<Granted>(client->Ask(Acquire(Hold("k", "a"), absl::Milliseconds(1500))));
   server_->Run({"FLUSHALL"});
   const BootTime flushed = loop_.clock().Now();
