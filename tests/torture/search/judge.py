@@ -60,13 +60,18 @@ def overlaps(uses, wiped_at, forward_steps, long_steps, starts):
                 yield "permits" if use.permits else "overlap", use.began, text
 
 
-def falling_tokens(uses, among_readers):
+def _joins_older_readers(later: Use, earlier: Use, of_key: list[Use]) -> bool:
+    """On Redlock a reader in doubt gets a greater token, and those before it keep theirs for later readers."""
+    return any(use.shared and use.token == later.token and use.sent < earlier.began for use in of_key if use is not later)
+
+
+def falling_tokens(uses, redlock):
     for of_key in _by_key(uses):
         for earlier, later in itertools.combinations([use for use in of_key if not use.reentry], 2):
             may_equal = earlier.shared and later.shared
-            if may_equal and not among_readers:
-                continue
             if earlier.began < later.sent and later.token + may_equal <= earlier.token:
+                if redlock and may_equal and _joins_older_readers(later, earlier, of_key):
+                    continue
                 yield "token", later.began, f"{later.key} went from {_name(earlier)} to {_name(later)}"
                 break
 

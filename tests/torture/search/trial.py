@@ -204,7 +204,7 @@ def run(topology, seed, sequence, *, sticky, only, light, lease, older):
             result.faults += judge.readers_tokens(uses, [*((step, step) for step in hazard.forward_steps), *hazard.moves[tag]])
     result.faults += [*judge.long_pauses(load.uses, end, max_lease + hazard.lateness, disturbances), *judge.revivals(load.revived)]
     if not store.wiped_at:
-        result.faults += judge.falling_tokens(load.uses, among_readers=not isinstance(store, Redlock))
+        result.faults += judge.falling_tokens(load.uses, redlock=isinstance(store, Redlock))
     result.faults = [(kind, moment - timeline.began, text) for kind, moment, text in result.faults]
     result.events = [(moment - timeline.began, text) for moment, text in timeline.log]
     result.grants, result.losses = len(load.uses), sum(bool(use.loss) for use in load.uses)
