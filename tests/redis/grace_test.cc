@@ -30,6 +30,19 @@ class GraceTest : public RedisTest {
     options.no_grace = no_grace;
     return options;
   }
+
+  AcquireOp ReadLock(const std::string& owner) {
+    AcquireOp op = Acquire(Hold("k", owner));
+    op.hold.hold_id = owner;
+    op.mode = Mode::kShared;
+    return op;
+  }
+
+  AcquireOp ReclaimedReadLock(const std::string& owner, int64_t token) {
+    AcquireOp op = ReadLock(owner);
+    op.operation = operation::Reclaim{.token = token};
+    return op;
+  }
 };
 
 TEST_F(GraceTest, AYoungServerWithoutMarkerIsInGraceForWhatRemains) {
@@ -176,6 +189,37 @@ TEST_F(GraceTest, AReclaimMayOverfillASemaphoreButAGrantMayNot) {
   As<Busy>(client->Ask(permit("c", 0)));
   As<Released>(client->Ask(ReleaseOp{permit("b", 300).hold, ReleaseKind::kAll, ""}));
   As<Granted>(client->Ask(permit("c", 0)));
+}
+
+// Each of two primaries granted a reader. To refuse the older one would leave it unprotected.
+TEST_F(GraceTest, AReclaimedReaderJoinsReadersWithAGreaterTokenAndKeepsWritersOut) {
+  auto client = Up(NoGrace());
+  const int64_t token = As<Granted>(client->Ask(ReadLock("newer"))).token;
+  server_->Run({"HSET", "t:#state", "inc", "another:life", "calm", ""});
+  As<Granted>(client->Ask(ReclaimedReadLock("older", token - 1)));
+
+  server_->Run({"HSET", "t:#state", "grace", "0"});
+  EXPECT_EQ(As<Granted>(client->Ask(ReadLock("later"))).token, token);
+  for (const char* owner : {"newer", "later"})
+    As<Released>(client->Ask(Release(ReadLock(owner).hold)));
+  As<Busy>(client->Ask(Acquire(Hold("k", "writer"))));
+  As<Released>(client->Ask(Release(ReadLock("older").hold)));
+  EXPECT_GT(As<Granted>(client->Ask(Acquire(Hold("k", "writer")))).token, token);
+}
+
+TEST_F(GraceTest, ARefusedReaderKeepsAKeyWithoutARecordTakenForItsOwnLease) {
+  auto client = Up(NoGrace());
+  AcquireOp first = ReadLock("first");
+  first.lease = absl::Seconds(10);
+  const int64_t token = As<Granted>(client->Ask(first)).token;
+  server_->Run({"DEL", "t:default:k"});
+  server_->Run({"HSET", "t:#state", "inc", "another:life", "calm", ""});
+  AcquireOp second = ReclaimedReadLock("second", token);
+  second.lease = absl::Seconds(30);
+  As<HoldGone>(client->Ask(second));
+
+  server_->Run({"HSET", "t:#state", "grace", "0"});
+  EXPECT_GT(As<Busy>(client->Ask(Acquire(Hold("k", "writer")))).free_in, first.lease);
 }
 
 TEST_F(GraceTest, AReleaseAfterAFlushIsTriedAgainAndOpensGraceToo) {

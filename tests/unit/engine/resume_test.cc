@@ -459,6 +459,22 @@ TEST_F(ResumeElsewhere, AGrantRequestedBeforeTheResumeIsFencedToo) {
   EXPECT_EQ(record->holds[0].epoch, OfferedEpoch(OfferedEpoch(6, 1), 2));
 }
 
+// A primary that missed the renewals has less of the lease than the client has.
+TEST_F(ResumeElsewhere, AHoldTakenOverWithinTheSafetyMarginIsReportedLost) {
+  KnownHold known = Known("k");
+  known.valid = ValidGrant{.token = TakeElsewhere("k", 6).token};
+  rig_.Pass(absl::Seconds(30) - absl::Milliseconds(20));
+  rig_.HoldUp();
+  TakeUp(1, 6, {known});
+  rig_.LetGoRoundTrip();
+  rig_.Pass(absl::Milliseconds(1));
+  rig_.LetGo();
+  const SessionOpened opened = rig_.Find<SessionOpened>(1).value_or(SessionOpened());
+  EXPECT_TRUE(opened.kept.empty());
+  ASSERT_EQ(opened.lost.size(), 1);
+  EXPECT_EQ(opened.lost[0].reason, LossReason::kLeaseExpired);
+}
+
 TEST_F(ResumeElsewhere, AHoldKeepsItsOwnLease) {
   TakeElsewhere("k", 6);
   KnownHold known = Known("k");
