@@ -85,5 +85,26 @@ TEST_F(ShardThatAdmits, DoesNotEndTheGracePeriodOfItsSlots) {
   EXPECT_EQ(RefuseThenAdmit(), absl::Seconds(59));
 }
 
+using CompleteShard = ShardThatAdmits;
+
+TEST_F(CompleteShard, ReadsItsNodesRecordAtOnceIfThatHasFailedSoFar) {
+  EXPECT_FALSE(recovery_.OnGrace(node_, absl::Seconds(60), "", now_).empty());
+  EXPECT_TRUE(shard_.OnChecked({}, /*complete=*/true, now_));
+
+  const ClusterRecovery::Effects effects = recovery_.OnShardComplete(shard_, now_);
+  ASSERT_EQ(effects.size(), 2);
+  EXPECT_EQ(std::get<ClusterRecovery::ToNode>(effects[0]).action,
+            ClusterRecovery::ToNode::kReadRecord);
+  EXPECT_TRUE(std::holds_alternative<ClusterRecovery::CheckShard>(effects[1]));
+  EXPECT_EQ(node_.grace_until, now_ + absl::Seconds(60));
+}
+
+TEST_F(CompleteShard, DoesNotPollWhileAnOlderDaemonMayRun) {
+  EXPECT_FALSE(recovery_.OnGrace(node_, absl::Seconds(60), "", now_).empty());
+  node_.history.OnRecord({}, {}, "0", /*unregistered=*/true, now_);
+  EXPECT_TRUE(shard_.OnChecked({}, /*complete=*/true, now_));
+  EXPECT_TRUE(recovery_.OnShardComplete(shard_, now_).empty());
+}
+
 }  // namespace
 }  // namespace holdfast::redis

@@ -146,6 +146,43 @@ TEST_F(SlotGateTest, ASlotThatMovesForTooLongLetsItsCallersGo) {
   EXPECT_THAT(given_up_, ElementsAre(1));
 }
 
+// A restarted node is down for about as long as a call waits, and locks are restored just then.
+TEST_F(SlotGateTest, ACallThatIsNewerThanTheLastAttemptGetsItsOwn) {
+  Send(1);
+  gate_->NotOpened(kSlot, Why::kDown);
+  Pass(absl::Seconds(2));
+  Send(2);
+  gate_->NotOpened(kSlot, Why::kDown);
+  Send(3);
+  Pass(absl::Milliseconds(50));
+  ASSERT_THAT(given_up_, ElementsAre(1));
+  gate_->Opened(kSlot, "marker");
+  EXPECT_THAT(Carried(), ElementsAre(2, 3));
+}
+
+TEST_F(SlotGateTest, ALaterCallWaitsAsLongAsTheFirst) {
+  gate_->Opened(kSlot, "marker");
+  Send(1);
+  Refuse(Why::kDown);
+  Send(2);
+  Pass(absl::Seconds(3));
+  ASSERT_THAT(given_up_, ElementsAre(1));
+  Refuse(Why::kDown);
+  Pass(absl::Seconds(2));
+  ASSERT_THAT(Carried(), ElementsAre(2));
+  Refuse(Why::kDown);
+  Pass(absl::Milliseconds(50));
+  EXPECT_THAT(given_up_, ElementsAre(2));
+}
+
+TEST_F(SlotGateTest, ACallThatWaitsForAMovingSlotToOpenIsGivenUp) {
+  Send(1);
+  EXPECT_THAT(gate_->TakeWaitingLockOnly(kSlot), IsEmpty());
+  gate_->NotOpened(kSlot, Why::kMoving);
+  Pass(absl::Seconds(3));
+  EXPECT_THAT(given_up_, ElementsAre(1));
+}
+
 TEST_F(SlotGateTest, AnEarlierMoveThatNobodyWaitedForDoesNotShortenTheWait) {
   gate_->Open(kSlot);
   gate_->NotOpened(kSlot, Why::kMoving);

@@ -376,6 +376,10 @@ ClusterRecovery::Effects ClusterRecovery::OnShardComplete(Shard& shard, BootTime
   } else if (shard.primary->history.all_daemons_register()) {
     // The proof is a moment older than the node's record, or another node has not been polled yet.
     AdvanceProof(&shard);
+  } else if (shard.primary->history.losses().empty()) {
+    // A restarted node is down when the record is first read. The next read is up to 10 s away.
+    effects_.emplace_back(ToNode{shard.primary, ToNode::kReadRecord});
+    AdvanceProof(&shard);
   }
   return TakeEffects();
 }

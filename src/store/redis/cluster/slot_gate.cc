@@ -122,7 +122,7 @@ std::vector<StoreRequest> SlotGate::TakeWaitingLockOnly(int number) {
   std::vector<StoreRequest> taken;
   for (std::unique_ptr<Command>& command : TakeAll(slot)) {
     for (StoreRequest& request : TakeLockOnly(command)) taken.push_back(std::move(request));
-    if (command != nullptr) slot.waiting.push_back(std::move(command));
+    if (command != nullptr) slot.refused.push_back(std::move(command));
   }
   return taken;
 }
@@ -149,6 +149,7 @@ void SlotGate::Advance(int number) {
     return;
   }
   if (slot.marker.empty()) {
+    slot.refused = TakeAll(slot);
     slot.opening = true;
     return host_.OpenSlot(number);
   }
@@ -194,7 +195,9 @@ void SlotGate::OnTimer() {
     pausing_.erase(number);
     const Why why = std::exchange(slot.pauses, std::nullopt).value_or(Why::kMoving);
     if (slot.in_flight == 0 && now - slot.pauses_since > kGateTimeout) {
-      host_.GiveUp(TakeAll(slot), why);
+      // The slot may be back, so calls that have had no attempt get a timeout of their own.
+      slot.pause = absl::ZeroDuration();
+      host_.GiveUp(std::exchange(slot.refused, {}), why);
     }
     Advance(number);
   }

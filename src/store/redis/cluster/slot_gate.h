@@ -101,7 +101,7 @@ class SlotGate {
     std::optional<Why> pauses;  // kMoving or kDown: the calls are retried later
     bool elsewhere = false;
     size_t in_flight = 0;
-    Commands refused;  // were in flight and not carried out
+    Commands refused;  // not carried out by the last attempt, which may be to open the slot
     std::deque<std::unique_ptr<Command>> waiting;
     BootTime pauses_since;
     BootTime retry_at;
