@@ -99,6 +99,9 @@ void Servers::Restart(Server& server, Keyspace data) {
   fresh.run_id = NewId();
   fresh.repl_id = NewId();
   fresh.started_micros = world_.UnixMicros();
+  // A primary that rejoins first gives its peers time to say that it was replaced.
+  const bool rejoins = !server.run_id.empty() && primaries_[server.shard] == &server;
+  if (rejoins) fresh.down_until = world_.Now() + absl::Milliseconds(2100);
   server = std::move(fresh);
   Follow(server);
   for (Server& other : servers_) {
@@ -349,6 +352,7 @@ Value Servers::Redirect(Server& server, bool asking, const Args& keys) {
   if (topology_ != Topology::kCluster || keys.empty()) return {};
   const int slot = redis::SlotOf(keys[0]);
   if (OwnerOf(slot) == kNoShard) return Error("CLUSTERDOWN Hash slot not served");
+  if (world_.Now() < server.down_until) return Error("CLUSTERDOWN The cluster is down");
   const Server* const owner = primaries_[OwnerOf(slot)];
   const auto present = static_cast<size_t>(
       std::ranges::count_if(keys, [&](const auto& key) { return server.data.Has(key, NowMs()); }));

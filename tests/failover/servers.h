@@ -42,6 +42,7 @@ struct Server {
   std::string run_id;
   int64_t started_micros = 0;  // by the wall clock, so a step changes the uptime
   BootTime stalled_until;
+  BootTime down_until;                // in a cluster, it refuses every key until then
   std::map<int64_t, Client> clients;  // by id
   int64_t last_client_id = 0;
   std::set<std::string> scripts;

@@ -52,6 +52,22 @@ TEST_F(NewPrimary, WasUnusedAtTheOlderOfTheLastMapAndEachPrimarysLastPoll) {
   EXPECT_EQ(topology_.CompleteAt(), mapped_at - absl::Seconds(1));
 }
 
+using Redirect = NewPrimary;
+
+TEST_F(Redirect, OutranksTheSlotMapOnlyUntilAMapAgrees) {
+  const BootTime now = BootTime() + absl::Hours(1);
+  NodeState* const former = topology_.WithId("a");
+  NodeState* const target = topology_.WithId("b");
+  target->up = true;
+  topology_.Redirect(7, target->place.address, now);
+  topology_.route(7).now = target;
+
+  EXPECT_FALSE(topology_.Retarget(7, former, now)) << "the map is stale";
+  EXPECT_FALSE(topology_.Retarget(7, target, now));
+  EXPECT_TRUE(topology_.Retarget(7, former, now)) << "the slot has moved back";
+  EXPECT_EQ(topology_.route(7).next, former);
+}
+
 class ShardThatAdmits : public NewPrimary {
  protected:
   ShardThatAdmits() {

@@ -44,9 +44,11 @@ std::vector<NodeState*> ClusterTopology::AssignSlots(const SlotMap& map) {
 
 bool ClusterTopology::Retarget(int slot, NodeState* primary, BootTime now) {
   Route& to = route(slot);
-  // The server that sent the map may not have heard yet what the slot's own server has said.
-  const bool knows_better = to.next != primary && to.next != nullptr && to.next->up &&
-                            now - to.redirected_at < kGossipDelay;
+  // The server that sent the map may not have heard yet what the slot's own server has said. Once
+  // it has, a different map shows another move, in which the slot may have lost its locks.
+  if (to.next == primary) to.redirected_at = BootTime();
+  const bool knows_better =
+      to.next != nullptr && to.next->up && now - to.redirected_at < kGossipDelay;
   if (!knows_better) to.next = primary;
   return to.now != to.next;
 }

@@ -25,7 +25,7 @@ class ClusterTopology {
   struct Route {
     NodeState* now = nullptr;   // null: no node has the slot
     NodeState* next = nullptr;  // takes over once `now` has responded to everything
-    BootTime redirected_at;     // when the slot's own server last named `next`
+    BootTime redirected_at;     // when the slot's own server named `next`, until a map agrees
     BootTime sought_since;  // since when requests have been waiting for some node to have the slot
   };
 
