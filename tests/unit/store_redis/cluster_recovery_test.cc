@@ -7,7 +7,7 @@ namespace holdfast::redis {
 namespace {
 
 // Primary "a" has the slots 0 to 99, and "b" 100 to 199.
-class NewPrimary : public testing::Test {
+class NewPrimary : public ::testing::Test {
  protected:
   NewPrimary() {
     const SlotMap map{{Slots(0, 99, "a"), Slots(100, 199, "b")}, {}};

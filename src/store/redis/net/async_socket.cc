@@ -82,18 +82,21 @@ void AsyncSocket::OnPoll(uv_poll_t* handle, int status, int events) {
     socket->in_io_ = false;
   }
   if (poll->socket != nullptr && ((events & UV_WRITABLE) != 0 || poll->socket->dirty_)) {
-    poll->socket->dirty_ = true;
-    poll->socket->Flush();
+    AsyncSocket* socket = poll->socket;
+    socket->dirty_ = false;
+    socket->in_io_ = true;
+    redisAsyncHandleWrite(socket->context_);
+    if (poll->socket != nullptr) socket->in_io_ = false;
   }
 }
 
 void AsyncSocket::Flush() {
   if (context_ == nullptr || !dirty_ || in_callback()) return;
   dirty_ = false;
-  Poll* poll = poll_;
-  in_io_ = true;
-  redisAsyncHandleWrite(context_);
-  if (poll->socket != nullptr) in_io_ = false;
+  // redisAsyncHandleWrite() would report a failure at once, in the middle of the caller's work.
+  int done = 0;
+  if ((context_->c.flags & REDIS_CONNECTED) != 0) redisBufferWrite(&context_->c, &done);
+  if (done == 0) Arm(UV_READABLE | UV_WRITABLE);
 }
 
 void AsyncSocket::WriteAhead() {

@@ -24,9 +24,8 @@ class AsyncSocket {
     virtual ~Listener() = default;
     // The socket is connected. A TLS handshake continues by itself.
     virtual void OnSocketConnected() = 0;
-    // The socket is closed, and every reply callback has been called. This may come from within any
-    // call below. `by_us`: `why` is the argument of Close(), not a message of the system, OpenSSL
-    // or hiredis.
+    // The socket is closed, and every reply callback has been called. This may come from within
+    // Close(). `by_us`: `why` is its argument, not a message of the system, OpenSSL or hiredis.
     virtual void OnSocketClosed(std::string why, bool by_us) = 0;
   };
 
@@ -52,11 +51,10 @@ class AsyncSocket {
   // A callback calls this to get the next reply too.
   static void KeepCallback(redisAsyncContext* context) { context->c.flags |= REDIS_MONITORING; }
 
-  // Writes what was appended. It does nothing in a reply callback, because output is written after
-  // that anyway.
+  // Writes what was appended, and calls no callback: the loop reports any error. It does nothing in
+  // a reply callback, because output is written after that anyway.
   void Flush();
-  // Writes what can be written now, and calls no callback. A Flush() must follow, which reports any
-  // error.
+  // Writes what can be written now, and calls no callback. A Flush() must follow.
   void WriteAhead();
 
   // Closes now, or right after the reply callback that calls this.
