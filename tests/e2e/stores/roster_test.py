@@ -9,6 +9,7 @@ import pytest
 
 from framework.daemon import Daemon
 from framework.raw_session import RawSession
+from framework.redis_cluster import RedisCluster
 from framework.redis_server import RedisNode
 from framework.relay import Relay
 from framework.requests import Refused, outcome
@@ -176,3 +177,30 @@ def test_a_lock_stays_taken_when_a_cache_clear_removes_the_state_and_later_its_r
     other.acquire("free", wait=TIMEOUT)
     redis_server.client.delete("holdfast:default:k")
     assert outcome(other.try_acquire("k")) == "BUSY"
+
+
+@pytest.mark.parametrize("call", ["renew", "release"])
+def test_a_cluster_restores_a_sessionless_lock_before_it_serves_its_holder(stack, folder, call):
+    cluster = stack.enter_context(closing(RedisCluster(folder, "--cluster-node-timeout", 60_000)))
+    node = cluster.nodes[cluster.owner_of(cluster.slot_of("{k}"))]
+    daemons = [stack.enter_context(Daemon(cluster.url, "--no-grace", f"--max-lease={2 * LONG}s")) for _ in range(2)]
+    client, rival = (stack.enter_context(UnaryClient(daemon.address)) for daemon in daemons)
+    [state] = node.client.keys("holdfast:#shard*")
+    until(lambda: len((node.client.hget(state, "roster") or "").split()) == 8, TIMEOUT, "two daemons have a seat")
+    client.acquire("{k}saved", lease=LONG, wait=TIMEOUT)
+    node.save()
+    lock = client.acquire("{k}unsaved", lease=LONG)
+    rival.inspect(lock.key)  # so it has read the response that gave it the seat
+    node.restart()
+
+    def succeeds():
+        try:
+            getattr(client, call)(lock)
+        except Refused as refused:
+            assert refused.code == "UNAVAILABLE", refused
+            return False
+        return True
+
+    until(succeeds, TIMEOUT, f"it can {call} the lock")
+    rival.acquire("{k}free", wait=TIMEOUT)
+    assert outcome(rival.try_acquire(lock.key)) == ("BUSY" if call == "renew" else "ACQUIRED")

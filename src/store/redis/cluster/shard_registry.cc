@@ -166,7 +166,23 @@ void ShardRegistry::OnReclaimed(const ReclaimedOp& op) {
   driver_.Apply(recovery.OnReclaimed(op.forgets >= loss, op.unclaimed_for, clock_.Now()));
 }
 
+// The recent changes are repeated once the registry is open. Until then a lock may seem to be gone.
+bool ShardRegistry::MayYetRestore(const StoreRequest& request) const {
+  if (recovery.ready() || primary == nullptr || request.id >= kFirstRepeatId) return false;
+  const auto* const renewal = std::get_if<RenewOp>(&request.op);
+  const auto* const release = std::get_if<ReleaseOp>(&request.op);
+  const bool is_sessionless = renewal != nullptr
+                                  ? renewal->hold.session.empty()
+                                  : release != nullptr && release->hold.session.empty();
+  const BootTime now = clock_.Now();
+  return is_sessionless && primary->grace_until > now && GrantsNeedEntry(now);
+}
+
 std::optional<Result> ShardRegistry::Refusal(const StoreRequest& request) {
+  if (MayYetRestore(request)) {
+    return StoreFailure{StoreFailureKind::kRefused, false,
+                        "this daemon has not restored the locks of the key's shard yet"};
+  }
   if (!Recovery::MayRefuse(request)) return std::nullopt;
   const BootTime now = clock_.Now();
   std::optional<Result> refusal = recovery.Refusal(request, now);

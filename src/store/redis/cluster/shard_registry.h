@@ -57,6 +57,7 @@ class ShardRegistry final : public Shard, private Connection::Owner, private Pip
   // After a refused request, polls until the shard admits acquires again, so that the waiters are
   // woken.
   void OnAdmissionTimer();
+  bool MayYetRestore(const StoreRequest& request) const;
   void NoteTried();
 
   void OnConnected() override;
