@@ -99,10 +99,6 @@ void AsyncSocket::Flush() {
   if (done == 0) Arm(UV_READABLE | UV_WRITABLE);
 }
 
-void AsyncSocket::WriteAhead() {
-  if (context_ != nullptr && dirty_ && !in_callback()) redisBufferWrite(&context_->c, nullptr);
-}
-
 bool AsyncSocket::Append(absl::string_view wire, redisCallbackFn* fn, void* data) {
   return context_ != nullptr &&
          redisAsyncFormattedCommand(context_, fn, data, wire.data(), wire.size()) == REDIS_OK;

@@ -54,8 +54,6 @@ class AsyncSocket {
   // Writes what was appended, and calls no callback: the loop reports any error. It does nothing in
   // a reply callback, because output is written after that anyway.
   void Flush();
-  // Writes what can be written now, and calls no callback. A Flush() must follow.
-  void WriteAhead();
 
   // Closes now, or right after the reply callback that calls this.
   void Close(std::string why);

@@ -92,13 +92,9 @@ class Connection final : private AsyncSocket::Listener, private Reconnector::Lin
   bool BeginStream(ReplyHandler* handler);
   bool SendToStream(std::initializer_list<absl::string_view> args);
 
-  // Writes what was appended since the last Flush(). Called once in each loop iteration.
+  // Writes what was appended since the last Flush(). It calls no callback.
   void Flush() {
     if (socket_ != nullptr) socket_->Flush();
-  }
-  // Starts writing before the iteration ends. It calls no callback.
-  void WriteAhead() {
-    if (socket_ != nullptr) socket_->WriteAhead();
   }
 
   // Closes this connection and tries again, also if the server turns out to be unusable.

@@ -71,7 +71,7 @@ void Batcher::Add(Script script, StoreRequest&& request) {
     if (other_kind || batch_->slot != slot || (full && !follows)) SendBatch();
     if (unwritten_work_ >= kWorkPerWrite) {
       unwritten_work_ = 0;
-      connection_.WriteAhead();
+      connection_.Flush();
     }
   }
   if (batch_ == nullptr) {
