@@ -179,6 +179,15 @@ def test_a_lock_stays_taken_when_a_cache_clear_removes_the_state_and_later_its_r
     assert outcome(other.try_acquire("k")) == "BUSY"
 
 
+def is_served(call, lock):
+    try:
+        call(lock)
+    except Refused as refused:
+        assert refused.code == "UNAVAILABLE", refused
+        return False
+    return True
+
+
 @pytest.mark.parametrize("call", ["renew", "release"])
 def test_a_cluster_restores_a_sessionless_lock_before_it_serves_its_holder(stack, folder, call):
     cluster = stack.enter_context(closing(RedisCluster(folder, "--cluster-node-timeout", 60_000)))
@@ -193,14 +202,29 @@ def test_a_cluster_restores_a_sessionless_lock_before_it_serves_its_holder(stack
     rival.inspect(lock.key)  # so it has read the response that gave it the seat
     node.restart()
 
-    def succeeds():
-        try:
-            getattr(client, call)(lock)
-        except Refused as refused:
-            assert refused.code == "UNAVAILABLE", refused
-            return False
-        return True
-
-    until(succeeds, TIMEOUT, f"it can {call} the lock")
+    until(partial(is_served, getattr(client, call), lock), TIMEOUT, f"it can {call} the lock")
     rival.acquire("{k}free", wait=TIMEOUT)
     assert outcome(rival.try_acquire(lock.key)) == ("BUSY" if call == "renew" else "ACQUIRED")
+
+
+def test_a_cluster_restores_a_sessionless_lock_first_after_a_slot_move_and_a_failover(stack, folder):
+    cluster = stack.enter_context(closing(RedisCluster(folder, "--cluster-node-timeout", 60_000)))
+    slot = cluster.slot_of("{k}")
+    primary = cluster.owner_of(slot)
+    replica = cluster.replica_of(primary)
+    until(lambda: cluster.clients[replica].info("server")["uptime_in_seconds"] > 4, TIMEOUT, "its start cannot be taken for a restart")
+    daemon = stack.enter_context(Daemon(cluster.url, "--no-grace", f"--max-lease={2 * LONG}s"))
+    client = stack.enter_context(UnaryClient(daemon.address))
+    [state] = cluster.clients[primary].keys("holdfast:#shard*")
+    slots = cluster.clients[primary].hget(state, "slots")
+    cluster.move(slot + 1, next(port for port in cluster.primaries() if port != primary))
+    until(lambda: cluster.clients[primary].hget(state, "slots") not in ("", slots), TIMEOUT, "the daemon has seen the move")
+    client.acquire("{k}replicated", lease=LONG, wait=TIMEOUT)
+    until(lambda: cluster.clients[replica].keys("*replicated"), TIMEOUT, "the replica has the first lock")
+    cluster.ask(replica, "CONFIG SET", "masterauth", "wrong")
+    cluster.ask(primary, "CLIENT KILL", "TYPE", "replica")
+    lock = client.acquire("{k}unreplicated", lease=LONG)
+    cluster.nodes[primary].kill()
+    cluster.ask(replica, "CLUSTER FAILOVER", "TAKEOVER")
+
+    until(partial(is_served, client.renew, lock), TIMEOUT, "it can renew the lock")

@@ -44,6 +44,7 @@ class Shard {
   bool routed() const { return routed_; }
   // The server says that the anchor is elsewhere or being moved.
   void OnAnchorMoving(BootTime now) { anchor_moves_until_ = now + PauseAfter(max_lease_); }
+  bool AnchorMoves(BootTime now) const { return now < anchor_moves_until_; }
 
   // Whether this daemon may write its registry entry. With a stale slot map it must not, because
   // the anchor may no longer be the one that other daemons use.
@@ -52,9 +53,7 @@ class Shard {
   }
   // Whether grants must wait until the replicas have this daemon's registry entry. They need not
   // while the registry proves nothing: after slots have moved, and while the anchor itself moves.
-  bool GrantsNeedEntry(BootTime now) const {
-    return now >= std::max(resharded_until_, anchor_moves_until_);
-  }
+  bool GrantsNeedEntry(BootTime now) const { return now >= resharded_until_ && !AnchorMoves(now); }
 
   // The last moment at which the primary was known to be complete, for the slots of the last map.
   std::optional<BootTime> complete_at() const { return complete_at_; }

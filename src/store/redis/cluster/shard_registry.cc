@@ -175,7 +175,7 @@ bool ShardRegistry::MayYetRestore(const StoreRequest& request) const {
                                   ? renewal->hold.session.empty()
                                   : release != nullptr && release->hold.session.empty();
   const BootTime now = clock_.Now();
-  return is_sessionless && primary->grace_until > now && GrantsNeedEntry(now);
+  return is_sessionless && primary->grace_until > now && !AnchorMoves(now);
 }
 
 std::optional<Result> ShardRegistry::Refusal(const StoreRequest& request) {
