@@ -115,6 +115,15 @@ TEST_F(CompleteShard, ReadsItsNodesRecordAtOnceIfThatHasFailedSoFar) {
   EXPECT_EQ(node_.grace_until, now_ + absl::Seconds(60));
 }
 
+TEST_F(CompleteShard, DoesNotEndThePauseOfADaemonThatItHasNotAdmitted) {
+  node_.history.OnRecord({}, {}, "0", /*unregistered=*/false, now_);
+  topology_.WithId("b")->activity.asked_at = now_;
+  EXPECT_FALSE(recovery_.OnShardRefuses(node_, absl::Seconds(62), "", now_).empty());
+  EXPECT_TRUE(shard_.OnChecked({}, /*complete=*/true, now_));
+  EXPECT_TRUE(recovery_.OnShardComplete(shard_, now_).empty());
+  EXPECT_EQ(node_.grace_until, now_ + absl::Seconds(62));
+}
+
 TEST_F(CompleteShard, DoesNotPollWhileAnOlderDaemonMayRun) {
   EXPECT_FALSE(recovery_.OnGrace(node_, absl::Seconds(60), "", now_).empty());
   node_.history.OnRecord({}, {}, "0", /*unregistered=*/true, now_);

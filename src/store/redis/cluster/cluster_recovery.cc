@@ -370,6 +370,8 @@ ClusterRecovery::Effects ClusterRecovery::OnShardLostData(Shard& shard, const st
 
 ClusterRecovery::Effects ClusterRecovery::OnShardComplete(Shard& shard, BootTime now) {
   if (!shard.routed() || shard.primary->grace_until <= now) return {};
+  // Waiters that were woken now would only be refused again.
+  if (shard.primary->slots_grace_until <= now && !shard.recovery.AdmitsAcquires(now)) return {};
   if (ProofOf(shard).has_value() && KnowsMigrationsOf(*shard.primary)) {
     shard.primary->slots_grace_until = BootTime();
     ReopenSlots(*shard.primary, now);
