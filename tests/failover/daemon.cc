@@ -75,6 +75,7 @@ Daemon::Daemon(World* world, Servers* servers, Checker* checker, Options options
   store.max_lease = options_.max_lease;
   store.acked_replicas = options_.acked_replicas;
   store.uses_roster = options_.uses_roster;
+  store.no_grace = options_.no_grace;
   store.daemon_id = options_.name;
   store.random = [this] {
     return world_.RandomFor(absl::StrCat(options_.name, " ", world_.Now().nanos()))();

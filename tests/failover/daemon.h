@@ -54,6 +54,7 @@ class Daemon final : private StoreListener {
     bool short_leases = false;  // besides the longest
     bool minimum_holds = false;
     bool uses_roster = true;
+    bool no_grace = false;
   };
 
   Daemon(World* world, Servers* servers, Checker* checker, Options options);

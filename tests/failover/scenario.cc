@@ -10,8 +10,6 @@
 namespace holdfast::failover {
 namespace {
 
-// A cluster's grace periods end early only if its slots have been stable for this long.
-constexpr absl::Duration kClusterSettling = absl::Seconds(19);
 // For a reconnect, a heartbeat, and the next acquire of a daemon that is seldom used.
 constexpr absl::Duration kRecoverySlack = absl::Seconds(6);
 
@@ -22,6 +20,7 @@ void Scenario::Run() {
     StartDaemon();
   world_.Run(world_.Millis(2000, 6000));
   if (!only_restarts_ && world_.Chance(15)) StepClock();
+  if (!only_restarts_ && replicas_ > 0 && world_.Chance(in_cluster_ ? 40 : 10)) StepClockInGrace();
   if (in_cluster_ && world_.Chance(20)) RestartWithSlowClock();
   if (in_cluster_ && world_.Chance(30)) AddShardThatLosesData();
   if (in_cluster_ && world_.Chance(15)) RollBackNewShard();
@@ -141,7 +140,8 @@ void Scenario::StartDaemon() {
                                                .semaphore_percent = semaphore_percent_,
                                                .short_leases = has_sentinels_ || replicas_ == 0,
                                                .minimum_holds = minimum_holds_,
-                                               .uses_roster = !world_.Chance(3)}));
+                                               .uses_roster = !world_.Chance(3),
+                                               .no_grace = daemons_.empty() && world_.Chance(50)}));
 }
 
 // The others pause, because they would miss a slot's marker, and begin a grace period for that.

@@ -18,6 +18,9 @@ namespace holdfast::failover {
 // kLostReleases: the same, after releases that no daemon repeats.
 enum class Faults { kAll, kRestarts, kLostReleases };
 
+// A cluster's grace periods end early only if its slots have been stable for this long.
+constexpr absl::Duration kClusterSettling = absl::Seconds(19);
+
 class Scenario {
  public:
   Scenario(World* world, Topology topology, Faults faults = Faults::kAll)
@@ -52,6 +55,7 @@ class Scenario {
   void PromoteAny(size_t shard);
   void RestartLater(Server& server);
   void StartDaemonThatKnowsNoSlot();
+  void StepClockBy(absl::Duration step);
   // Moves a shard's slots at once, except that many. Returns those.
   std::vector<int> MoveSlots(size_t from, size_t to, size_t except);
   void BeginMigration(int slot, size_t target_shard);
@@ -77,6 +81,7 @@ class Scenario {
   void DeleteRegistry();
   void ClearSlowly();
   void StepClock();
+  void StepClockInGrace();
   void RestartWithSlowClock();
   void Stall();
   void LagReplica();

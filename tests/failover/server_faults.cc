@@ -293,17 +293,43 @@ void Scenario::ClearSlowly() {
 }
 
 // Only daemons that have seen the clock before can allow for a step. So the scenario's other faults
-// come after the longest lease, except a failover outside a cluster.
+// come after the longest lease, except a failover.
 void Scenario::StepClock() {
   world_.Count("clock step");
-  if (!in_cluster_ && world_.Chance(30)) AnyDaemon().Exit(/*cleanly=*/world_.Chance(50));
-  if (!in_cluster_ && world_.Chance(40)) Crash();
+  if (in_cluster_ && world_.Chance(60)) world_.Run(kClusterSettling);
+  if (world_.Chance(30)) AnyDaemon().Exit(/*cleanly=*/world_.Chance(50));
+  if (world_.Chance(40)) Crash();
   world_.Run(world_.Millis(0, 1000));
-  const absl::Duration step = world_.Millis(100, world_.Chance(70) ? 8000 : 3'600'000);
+  StepClockBy(world_.Millis(100, world_.Chance(70) ? 8000 : 3'600'000));
+  if (world_.Chance(40)) Crash();
+  world_.Run(max_lease_);
+}
+
+// Only the grace period protects the locks of a daemon that has died with the primary. Another one
+// may reach the successor only after the step, or open its slots again.
+void Scenario::StepClockInGrace() {
+  world_.Count("clock step in a grace period");
+  StartDaemon();
+  world_.Run(world_.Millis(500, 2000));
+  const size_t shard = AnyShard();
+  LagAll(shard, absl::Milliseconds(1501));
+  world_.Run(absl::Milliseconds(1500));
+  daemons_.back()->Exit(/*cleanly=*/false);
+  const absl::Duration until_step = world_.Millis(1200, 2000);
+  if (world_.Chance(50)) daemons_.front()->process().Pause(until_step + world_.Millis(1, 500));
+  Server& primary = servers_.PrimaryOf(shard);
+  servers_.Kill(primary);
+  PromoteAny(shard);
+  RestartLater(primary);
+  world_.Run(until_step);
+  StepClockBy(world_.Millis(3000, world_.Chance(70) ? 12'000 : 3'600'000));
+  if (world_.Chance(70)) daemons_.front()->process().BreakConnections(absl::ZeroDuration());
+  world_.Run(max_lease_);
+}
+
+void Scenario::StepClockBy(absl::Duration step) {
   world_.Note("* the clock steps by ", absl::FormatDuration(step));
   world_.StepWallClock(step);
-  if (!in_cluster_ && world_.Chance(40)) Crash();
-  world_.Run(max_lease_);
 }
 
 // As after a boot. The clock is corrected before any daemon connects, so only the uptime is wrong.

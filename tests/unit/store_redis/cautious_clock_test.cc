@@ -15,6 +15,9 @@ class CautiousClockTest : public ::testing::Test {
   double OffsetAt(int64_t ms) const {
     return static_cast<double>(clock_.At(At(ms)).value_or(0) - ms);
   }
+  double PastOffsetAt(int64_t ms) const {
+    return static_cast<double>(clock_.AtPast(At(ms)).value_or(0) - ms);
+  }
   static BootTime At(int64_t ms) { return BootTime::FromNanos(ms * 1'000'000); }
 
   CautiousClock clock_{absl::Seconds(60)};
@@ -27,6 +30,15 @@ TEST_F(CautiousClockTest, EachForwardStepIsIgnoredForTheLongestLease) {
   EXPECT_NEAR(OffsetAt(62'000), 50'000, 5);
   EXPECT_NEAR(OffsetAt(62'010), 90'000, 5);
   EXPECT_NEAR(OffsetAt(90'010), 95'000, 5);
+}
+
+TEST_F(CautiousClockTest, APastTimeLacksOnlyTheStepsSinceThen) {
+  Observe(1000, 50'000);
+  Observe(2000, 90'000);
+  Observe(30'000, 95'000);
+  EXPECT_NEAR(PastOffsetAt(1500), 50'000, 5);
+  EXPECT_NEAR(PastOffsetAt(2500), 90'000, 5);
+  EXPECT_NEAR(PastOffsetAt(30'500), 95'000, 5);
 }
 
 TEST_F(CautiousClockTest, ABackwardStepCountsAtOnceAndAfterItsCorrection) {

@@ -313,12 +313,14 @@ void ClusterNode::SendOpenSlot(int slot) {
                 slot_arg::kIntactFor == 3 && slot_arg::kLosses == 4 && slot_arg::kLostFor == 5 &&
                 slot_arg::kSeen == 6 && slot_arg::kVouched == 7 && slot_arg::kToken == 8 &&
                 slot_arg::kMaxLease == 9 && slot_arg::kCautious == 10 &&
-                slot_arg::kProtectedFor == 11 && slot_arg::kInfoCalls == 12);
+                slot_arg::kProtectedFor == 11 && slot_arg::kInfoCalls == 12 &&
+                slot_arg::kVouchedAt == 13);
   const ClusterRecovery::SlotPast past = PastOf(slot);
   if (past.moved_at.has_value() && !cluster_.recovery().KnowsSources(clock_.Now())) {
     cluster_.Apply(cluster_.recovery().PollSources());
     return gate_.PostponeOpening(slot);
   }
+  const BootTime vouched_at = clock_.Now() - past.vouched.value_or(absl::ZeroDuration());
   const bool known = !open_slot_sha_.empty();
   connection_.Call(
       {known ? "EVALSHA" : "EVAL", known ? open_slot_sha_ : scripts_.open_slot_text(), "1",
@@ -327,7 +329,8 @@ void ClusterNode::SendOpenSlot(int slot) {
        absl::StrCat(absl::ToInt64Milliseconds(past.cluster_intact_for)), history.losses(),
        MillisOr(past.lost), MillisOr(past.seen), MillisOr(past.vouched), absl::StrCat(past.token),
        MillisOr(past.max_lease), absl::StrCat(node_.server_clock().Cautious()),
-       MillisOr(past.protected_for), absl::StrCat(history.least_info_calls())},
+       MillisOr(past.protected_for), absl::StrCat(history.least_info_calls()),
+       absl::StrCat(cautious_clock().AtPast(vouched_at).value_or(INT64_MAX))},
       [this, slot, sent = clock_.Now()](const redisReply* reply) {
         if (reply != nullptr) OnMarker(slot, sent, *reply);
       });

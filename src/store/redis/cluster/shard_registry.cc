@@ -222,18 +222,21 @@ void ShardRegistry::CheckNow() {
 }
 
 void ShardRegistry::Send(const Check& check) {
-  static_assert(call_arg::kMarker == 1 && shard_arg::kSlots == 2 && shard_arg::kTrusted == 3);
+  static_assert(call_arg::kMarker == 1 && shard_arg::kSlots == 2 && shard_arg::kTrusted == 3 &&
+                shard_arg::kCautious == 4);
   const auto on_reply = [this, check, sent = clock_.Now()](const redisReply* reply) {
     if (reply != nullptr) OnCheckReply(check, sent, *reply);
   };
   const std::string& script = scripts_.check_shard_text();
   const std::string& key = layout_.state_key();
   const std::string trusted(check.trusted ? kYes : "");
+  CopyNodeFacts();
+  const std::string cautious = absl::StrCat(server_clock_.Cautious());
   if (check.in_order) {  // as text, so that SCRIPT FLUSH cannot delay it
-    connection_.Call({"EVAL", script, "1", key, recovery.marker(), check.digest, trusted},
+    connection_.Call({"EVAL", script, "1", key, recovery.marker(), check.digest, trusted, cautious},
                      on_reply);
   } else {
-    connection_.CallScript(script, {"1", key, recovery.marker(), check.digest, trusted}, on_reply);
+    connection_.CallScript(script, {"1", key, recovery.marker(), check.digest, trusted, cautious}, on_reply);
   }
   connection_.Flush();
 }

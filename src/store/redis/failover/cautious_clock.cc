@@ -33,9 +33,9 @@ void CautiousClock::Inherit(const CautiousClock& other, BootTime now) {
   }
 }
 
-std::optional<int64_t> CautiousClock::At(BootTime now) const {
+std::optional<int64_t> CautiousClock::Read(BootTime time, int64_t offset_ns) const {
   if (!current_.has_value()) return std::nullopt;
-  return (now.nanos() + OffsetAt(now)) / kNanosPerMilli + kAllowanceMillis;
+  return (time.nanos() + offset_ns) / kNanosPerMilli + kAllowanceMillis;
 }
 
 void CautiousClock::Remember(int64_t offset_ns, BootTime now) {

@@ -28,7 +28,11 @@ class CautiousClock {
   // the difference counts as a step.
   void Inherit(const CautiousClock& other, BootTime now);
   // In ms since 1970; nullopt before the first observation.
-  std::optional<int64_t> At(BootTime now) const;
+  std::optional<int64_t> At(BootTime now) const { return Read(now, OffsetAt(now)); }
+  // What the server's clock showed at a past time. Only the steps since then are left out.
+  std::optional<int64_t> AtPast(BootTime time) const {
+    return Read(time, OffsetAt(time + max_lease_));
+  }
 
  private:
   // Offsets are the server's clock minus the boot clock.
@@ -41,6 +45,7 @@ class CautiousClock {
     BootTime counts_until;
   };
 
+  std::optional<int64_t> Read(BootTime time, int64_t offset_ns) const;
   void Remember(int64_t offset_ns, BootTime now);
   // The smallest offset that counts; INT64_MAX if there is none.
   int64_t OffsetAt(BootTime now) const;

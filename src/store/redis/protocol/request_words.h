@@ -119,6 +119,7 @@ enum Position : size_t {
   kCautious,
   kProtectedFor,  // what remains of a grace period that the shard's roster has ended
   kInfoCalls,     // as in meet_arg
+  kVouchedAt,     // the server's time at kVouched, without the forward steps since
   kEnd
 };
 }
@@ -136,7 +137,7 @@ enum Position : size_t {
 };
 }
 namespace shard_arg {  // of check_shard.lua
-enum Position : size_t { kSlots = call_arg::kNext, kTrusted, kEnd };
+enum Position : size_t { kSlots = call_arg::kNext, kTrusted, kCautious, kEnd };
 }
 namespace inspect_arg {
 enum Position : size_t {

@@ -3,7 +3,7 @@
 -- that only for slots that the shard has had for a while, on a server that has dropped none of them.
 -- KEYS: STATE, of the shard
 -- ARGV: MARKER, SHARD_SLOTS (a digest of the shard's slots; empty: the daemon has seen data loss), SHARD_TRUSTED (YES: an
--- operator has said that no lost lock is in use)
+-- operator has said that no lost lock is in use), SHARD_CAUTIOUS
 -- Answers ANSWER_DONE, now, whether the data is complete, and the greatest token that the daemons have reported.
 local count_losses = require('losses')
 
@@ -32,5 +32,6 @@ redis.call('PEXPIRE', KEYS[STATE], string.format(INT, settling))
 local replication = redis.call('INFO', 'replication')
 local same_primary = string.find(replication, 'second_repl_offset:-1', 1, true)
   or string.find(inc, string.match(replication, 'master_replid:(%x+)') or '?', 1, true)
-local complete = same_primary and stable_at <= now and (tonumber(st[3] or '') or math.huge) <= now
+local cautious = math.min(now, ARGV[SHARD_CAUTIOUS])
+local complete = same_primary and stable_at <= cautious and (tonumber(st[3] or '') or math.huge) <= cautious
 return {ANSWER_DONE, now, complete and 1 or 0, tonumber(st[9]) or 0}

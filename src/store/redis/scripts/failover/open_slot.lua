@@ -8,7 +8,7 @@
 -- locks may have been lost while the slot moved; or empty), SLOT_SEEN (ms since it saw the marker; or empty),
 -- SLOT_VOUCHED (ms since the operator vouched that nobody holds; or empty),
 -- SLOT_TOKEN, SLOT_MAX_LEASE (ms: the greatest that any node has reported lately), SLOT_CAUTIOUS, SLOT_PROTECTED_FOR,
--- SLOT_INFO_CALLS
+-- SLOT_INFO_CALLS, SLOT_VOUCHED_AT (what the server's clock showed at SLOT_VOUCHED, at least)
 -- Answers an opened_slot_row; or ANSWER_NEW_INCARNATION, now, 0: the server has lost data since it was met.
 local count_losses = require('losses')
 
@@ -39,7 +39,11 @@ end
 if ARGV[SLOT_LOST_FOR] ~= '' and now + span - ARGV[SLOT_LOST_FOR] > grace then
   grace, why = now + span - ARGV[SLOT_LOST_FOR], 'it has moved while a server may have lost data'
 end
-if ARGV[SLOT_VOUCHED] ~= '' and grace - span <= now - ARGV[SLOT_VOUCHED] then grace = 0 end
+-- After a forward clock step, a stored grace period would look older than a word that came before it.
+if ARGV[SLOT_VOUCHED] ~= '' and grace - span <= now - ARGV[SLOT_VOUCHED]
+  and grace_before - span <= tonumber(ARGV[SLOT_VOUCHED_AT]) then
+  grace = 0
+end
 local opening = st[6]
 -- Daemons see the same event a moment apart. That lengthens a running grace period, but is no reason to reclaim again.
 local begins = grace > math.max(now, grace_before > now and grace_before + CLOCK_SKEW or 0)

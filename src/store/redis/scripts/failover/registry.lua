@@ -118,7 +118,7 @@ local function list_entries()
       if report or holds_until >= written_here then entries[#entries + 1], entries[#entries + 2] = name, report or '' end
     end)
   end
-  if math.max(roster.partial_until, roster.mixed_until) > cautious or registration.is_of_shard() and roster.stable_at > now then
+  if math.max(roster.partial_until, roster.mixed_until, registration.is_of_shard() and roster.stable_at or 0) > cautious then
     entries[#entries + 1], entries[#entries + 2] = '?', ''
   end
   return entries
