@@ -16,6 +16,7 @@ constexpr absl::Duration kRecoverySlack = absl::Seconds(6);
 }  // namespace
 
 void Scenario::Run() {
+  if (in_cluster_ && world_.Chance(15)) StartWithoutAShard();
   for (size_t i = only_restarts_ && world_.Chance(15) ? 1 : 2 + world_.Below(2); i > 0; --i)
     StartDaemon();
   world_.Run(world_.Millis(2000, 6000));

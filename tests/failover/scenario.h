@@ -55,6 +55,7 @@ class Scenario {
   void PromoteAny(size_t shard);
   void RestartLater(Server& server);
   void StartDaemonThatKnowsNoSlot();
+  void FlushServer(Server& primary);
   void StepClockBy(absl::Duration step);
   // Moves a shard's slots at once, except that many. Returns those.
   std::vector<int> MoveSlots(size_t from, size_t to, size_t except);
@@ -76,7 +77,8 @@ class Scenario {
   void RestartWithNewDaemon();
   void RestartAfterExit();
   void LoseReleases();
-  void Flush();
+  void StartWithoutAShard();
+  void Flush() { FlushServer(servers_.PrimaryOf(AnyShard())); }
   void Evict();
   void DeleteRegistry();
   void ClearSlowly();

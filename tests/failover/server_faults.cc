@@ -251,8 +251,23 @@ void Scenario::LoseReleases() {
   world_.Run(absl::Seconds(2));
 }
 
-void Scenario::Flush() {
+// The first daemon's `no_grace` is out of date when it first reaches one of the shards.
+void Scenario::StartWithoutAShard() {
+  world_.Count("start without a shard");
   Server& primary = servers_.PrimaryOf(AnyShard());
+  servers_.Kill(primary);
+  StartDaemon();
+  world_.Run(absl::Seconds(1));
+  const absl::Duration away = max_lease_ + world_.Millis(3000, 5000);
+  daemons_.front()->process().Pause(away + world_.Millis(1, 500));
+  servers_.Restart(primary, {});
+  StartDaemon();
+  world_.Run(away);
+  daemons_.back()->Exit(/*cleanly=*/false);
+  FlushServer(primary);
+}
+
+void Scenario::FlushServer(Server& primary) {
   primary.data = {};
   ++primary.calls["flushall"];
   servers_.OnWrite(primary);

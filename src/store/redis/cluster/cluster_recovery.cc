@@ -403,7 +403,11 @@ ClusterRecovery::Effects ClusterRecovery::OnShardAdmits(const Shard& shard, Boot
 
 ClusterRecovery::Effects ClusterRecovery::OnStoreUp(BootTime now) {
   store_up_ = true;
-  if (!first_up_at_.has_value()) first_up_at_ = now;
+  if (!first_up_at_.has_value()) {
+    first_up_at_ = now;
+    // A shard that is reached later may have granted and lost locks in the meantime.
+    for (const auto& [anchor, shard] : topology_.shards) shard->ClearNoGrace();
+  }
   const absl::Duration remaining = RemainingGrace(now);
   if (remaining <= absl::ZeroDuration()) return {};
   return {StoreEvent{StoreEvent::Kind::kGrace, {}, remaining, kServerLostData}};

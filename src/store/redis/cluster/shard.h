@@ -63,6 +63,11 @@ class Shard {
   void Distrust(BootTime now);
   // Whether the next check says that an operator has vouched that no lost lock is in use.
   void set_trusted(bool trusted) { trusted_ = trusted; }
+  // As in Recovery.
+  void ClearNoGrace() {
+    recovery.ClearNoGrace();
+    trusted_ = false;
+  }
 
   // The arguments of check_shard.lua.
   struct Check {

@@ -172,6 +172,8 @@ class Recovery {
   [[nodiscard]] Effects OnGrace(absl::Duration remaining, const std::string& why, BootTime now);
   [[nodiscard]] Effects OnTimer(Timer timer, BootTime now);
 
+  // Settings::no_grace no longer applies, even if no marker has been opened yet.
+  void ClearNoGrace() { no_grace_ = false; }
   // As in ServerClock.
   void set_confirmed(BootTime confirmed) {
     standing_.set_confirmed(confirmed);
