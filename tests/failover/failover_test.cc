@@ -68,6 +68,22 @@ TEST_F(Failover, LostReleases) { Search(Topology::kAddress, 50, Faults::kLostRel
 TEST_F(Failover, Sentinel) { Search(Topology::kSentinel, 100); }
 TEST_F(Failover, Cluster) { Search(Topology::kCluster, 25); }
 
+TEST(NoGrace, OutlastsTheRefusalsOfARestartedCluster) {
+  Coverage coverage;
+  World world(1, /*with_transcript=*/false, &coverage);
+  Servers servers(&world, Topology::kCluster, 1);
+  for (size_t shard = 0; shard < servers.shards(); ++shard) {
+    servers.Kill(servers.PrimaryOf(shard));
+    servers.Restart(servers.PrimaryOf(shard), {});
+  }
+  Checker checker(&world);
+  const Daemon daemon(
+      &world, &servers, &checker,
+      {.name = "d1", .max_lease = absl::Seconds(60), .acquire_interval_ms = 200, .no_grace = true});
+  world.Run(absl::Seconds(5));
+  EXPECT_GT(checker.last_grant(), World::kStart);
+}
+
 TEST_F(Failover, ASeedReplays) {
   for (const Topology topology : {Topology::kSentinel, Topology::kCluster}) {
     for (uint64_t seed = 1; seed <= 3; ++seed) {

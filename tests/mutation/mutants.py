@@ -239,7 +239,7 @@ REMOVED_RULES = [
     ("reset-before-a-move", CLUSTER, [("cluster_recovery.cc", "lost_at_ = std::max(lost_at_, node.history.reset_at());", "")]),
     ("proof-after-a-step", CLUSTER, [("check_shard.lua", "math.min(now, ARGV[SHARD_CAUTIOUS])", "now")]),
     ("vouched-before-a-step", CLUSTER, [("cautious_clock.h", "OffsetAt(time + max_lease_)", "OffsetAt(BootTime::Infinite())")]),
-    ("late-no-grace", CLUSTER, [("shard.h", "recovery.ClearNoGrace();\n    trusted_ = false;", "")]),
+    ("late-no-grace", CLUSTER, [("cluster_recovery.h", " && now <= no_grace_until_", "")]),
     ("misdated-restart", CLUSTER, [("node_state.cc", "= since < restarted_after_;", "= false;")]),
     # A daemon that stops cleanly is waited for if it has yet to reclaim its locks.
     ("sign-off", ADDRESS, [

@@ -52,6 +52,22 @@ TEST_F(NewPrimary, WasUnusedAtTheOlderOfTheLastMapAndEachPrimarysLastPoll) {
   EXPECT_EQ(topology_.CompleteAt(), mapped_at - absl::Seconds(1));
 }
 
+using NoGrace = NewPrimary;
+
+TEST_F(NoGrace, CoversOnlyTheFirstSecondsOfASlowStart) {
+  ClusterRecovery recovery(&topology_, absl::Seconds(60), /*no_grace=*/true);
+  NodeState& node = *topology_.WithId("a");
+  const BootTime reached = BootTime() + absl::Hours(1);
+  EXPECT_TRUE(recovery.SkipsGrace(reached));
+  (void)recovery.OnNodeUp(node, reached);
+  EXPECT_TRUE(recovery.SkipsGrace(reached + absl::Seconds(4)));
+
+  const BootTime up = reached + absl::Seconds(12);
+  (void)recovery.OnStoreUp(up);
+  EXPECT_FALSE(recovery.SkipsGrace(up));
+  EXPECT_EQ(recovery.PastOf(150, *topology_.WithId("b"), up).vouched, absl::Seconds(7));
+}
+
 using Redirect = NewPrimary;
 
 TEST_F(Redirect, OutranksTheSlotMapOnlyUntilAMapAgrees) {

@@ -15,6 +15,9 @@ namespace {
 constexpr absl::Duration kMaxMapGap = absl::Seconds(3);
 // Renewals of a moved slot wait too, so the wait for a slot map is short.
 constexpr absl::Duration kMaxWaitForMap = absl::Seconds(1);
+// Long enough for a restarted cluster, whose nodes refuse all keys for 2 s. What a daemon finds
+// later may be the loss of locks that were granted since its start.
+constexpr absl::Duration kNoGraceWindow = absl::Seconds(5);
 
 constexpr char kServerLostData[] = "a server of the cluster may have lost data";
 
@@ -128,6 +131,7 @@ ClusterRecovery::Effects ClusterRecovery::OnLayoutRead(BootTime now) {
 
 ClusterRecovery::Effects ClusterRecovery::OnNodeUp(NodeState& node, BootTime now) {
   node.up = node.was_tried = true;
+  no_grace_until_ = std::min(no_grace_until_, now + kNoGraceWindow);
   const NodeHistory& history = node.history;
   if (!node.is_fresh()) lost_at_ = std::max(lost_at_, history.intact_since());
   // Its slots' markers cannot show a restart or a failover.
@@ -140,7 +144,7 @@ ClusterRecovery::Effects ClusterRecovery::OnNodeUp(NodeState& node, BootTime now
   }
 
   const absl::Duration grace = max_lease_ - (now - history.intact_since());
-  const bool skipped = no_grace_ && !first_up_at_.has_value();
+  const bool skipped = SkipsGrace(now) && !first_up_at_.has_value();
   if (grace <= absl::ZeroDuration() || skipped || node.is_fresh() || node.slots == 0) {
     return TakeEffects();
   }
@@ -224,7 +228,9 @@ ClusterRecovery::SlotPast ClusterRecovery::PastOf(int slot, const NodeState& nod
   time_.now = now;
   const NodeState* const routed_to = topology_.route(slot).now;
   std::optional<BootTime> safe_at = ended_at_;
-  if (!safe_at.has_value() && no_grace_) safe_at = first_up_at_.value_or(now);
+  if (!safe_at.has_value() && no_grace_) {
+    safe_at = std::min(first_up_at_.value_or(now), no_grace_until_);
+  }
   std::optional<BootTime> complete_at;
   if (routed_to == &node && node.shard != nullptr &&
       primaries_[static_cast<size_t>(slot)] == &node && KnowsMigrationsOf(node)) {
@@ -403,11 +409,7 @@ ClusterRecovery::Effects ClusterRecovery::OnShardAdmits(const Shard& shard, Boot
 
 ClusterRecovery::Effects ClusterRecovery::OnStoreUp(BootTime now) {
   store_up_ = true;
-  if (!first_up_at_.has_value()) {
-    first_up_at_ = now;
-    // A shard that is reached later may have granted and lost locks in the meantime.
-    for (const auto& [anchor, shard] : topology_.shards) shard->ClearNoGrace();
-  }
+  if (!first_up_at_.has_value()) first_up_at_ = now;
   const absl::Duration remaining = RemainingGrace(now);
   if (remaining <= absl::ZeroDuration()) return {};
   return {StoreEvent{StoreEvent::Kind::kGrace, {}, remaining, kServerLostData}};

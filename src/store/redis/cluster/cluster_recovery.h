@@ -80,7 +80,7 @@ class ClusterRecovery {
   using Effects = std::vector<Effect>;
 
   // `topology` outlives it. `no_grace`: the operator vouches that no lock is in use; it applies
-  // until the store is first up.
+  // to what the daemon finds in the first seconds after it has reached a primary.
   ClusterRecovery(ClusterTopology* topology, absl::Duration max_lease, bool no_grace)
       : topology_(*topology), max_lease_(max_lease), no_grace_(no_grace) {}
 
@@ -169,6 +169,8 @@ class ClusterRecovery {
   [[nodiscard]] Effects OnGrace(NodeState& node, absl::Duration remaining, const std::string& why,
                                 BootTime now);
   [[nodiscard]] Effects OnTimer(BootTime now);
+  // Whether `no_grace` still applies to a shard that is opened for the first time.
+  bool SkipsGrace(BootTime now) const { return no_grace_ && now <= no_grace_until_; }
   // Ends all grace periods, because an operator has vouched that no lost lock is in use.
   [[nodiscard]] Effects EndGrace(BootTime now);
 
@@ -219,6 +221,7 @@ class ClusterRecovery {
   BootTime lost_at_;
   bool store_up_ = false;
   std::optional<BootTime> first_up_at_;
+  BootTime no_grace_until_ = BootTime::Infinite();
   std::optional<BootTime> ended_at_;  // when an operator ended the grace periods
   int64_t token_ = 0;
   uint64_t losses_ = 0;  // how many kForgot were emitted

@@ -80,6 +80,7 @@ void ShardRegistry::Reidentify() {
 
 void ShardRegistry::OpenMarker(const std::function<void()>& done) {
   CopyNodeFacts();
+  if (!cluster_.recovery().SkipsGrace(clock_.Now())) ClearNoGrace();
   driver_.Open({}, [this, done](const redisReply& reply) {
     if (IsError(&reply)) OnError(reply);
     done();
