@@ -237,7 +237,8 @@ void ShardRegistry::Send(const Check& check) {
     connection_.Call({"EVAL", script, "1", key, recovery.marker(), check.digest, trusted, cautious},
                      on_reply);
   } else {
-    connection_.CallScript(script, {"1", key, recovery.marker(), check.digest, trusted, cautious}, on_reply);
+    connection_.CallScript(script, {"1", key, recovery.marker(), check.digest, trusted, cautious},
+                           on_reply);
   }
   connection_.Flush();
 }
