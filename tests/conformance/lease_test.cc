@@ -102,6 +102,8 @@ TEST_P(LeaseTest, OneHoldsRenewalsKeepNoOtherAlive) {
   EXPECT_EQ(Expect<Granted>(two).owner_count, 2u);
   Expect<Renewed>(RenewOp{one.hold, absl::Seconds(20)});
   ASSERT_TRUE(WaitUntilHolders(1));
+  // On Redlock a minority can still have the hold, and the renewal would keep it there.
+  loop_.RunFor(kShort + kClockTolerance);
   EXPECT_EQ(Expect<HoldGone>(RenewOp{two.hold, absl::Seconds(20)}).owner_count, 1u);
   EXPECT_EQ(Expect<Granted>(one).owner_count, 2u) << "the dead hold still counts";
   EXPECT_TRUE(Expect<Released>(Release(one.hold, ReleaseKind::kAll)).freed);
