@@ -459,6 +459,17 @@ int Daemon::Run(const std::string& program) {
 
 }  // namespace
 
+absl::Status CheckConfig(const Options& options) {
+  absl::Status valid;
+  // The chart's preflight job may lack the Secret that names the store, and then sees the default.
+  if (!absl::StartsWith(options.store, "memory:")) {
+    valid = CheckStoreOptions(StoreOptionsOf(options, /*daemon_id=*/""));
+  }
+  if (valid.ok()) valid = TlsFiles::Open(options).status();
+  if (valid.ok()) valid = PolicyFile(options.policy).Load().status();
+  return valid;
+}
+
 int RunDaemon(const Options& options, const std::string& program,
               const std::function<absl::StatusOr<Options>()>& load) {
   InitLog(options.log_level, options.log_format);

@@ -11,6 +11,9 @@
 
 namespace holdfast::server {
 
+// Makes the checks of a start that need neither the store nor an address (--check-config).
+absl::Status CheckConfig(const Options& options);
+
 // Serves until SIGTERM or SIGINT. The first one drains: no new work, holders are told and have
 // --drain-limit; a second one ends at once. SIGHUP reads the TLS files and the log's level anew.
 // Answers the exit code: 0, or 69 where the store, an address or a TLS file cannot be used at

@@ -17,7 +17,6 @@
 #include "server/access/policy_file.h"
 #include "server/config/options.h"
 #include "server/config/store_factory.h"
-#include "server/config/tls_files.h"
 #include "server/daemon.h"
 #include "server/process/crash_report.h"
 #include "server/process/stdin_watch.h"
@@ -107,12 +106,11 @@ int main(int argc, char** argv) {
   } else if (options->print_schema) {
     return PrintSchema(options->store);
   } else if (options->check_config && !options->check_store) {
-    absl::Status files = TlsFiles::Open(*options).status();
-    if (files.ok()) files = PolicyFile(options->policy).Load().status();
-    Print(files.ok() ? stdout : stderr,
-          absl::StrCat("holdfastd: ", files.ok() ? "the configuration is valid" : files.message(),
+    const absl::Status valid = CheckConfig(*options);
+    Print(valid.ok() ? stdout : stderr,
+          absl::StrCat("holdfastd: ", valid.ok() ? "the configuration is valid" : valid.message(),
                        "\n"));
-    return files.ok() ? 0 : EX_USAGE;
+    return valid.ok() ? 0 : EX_USAGE;
   } else if (options->check_policy) {
     return CheckPolicy(options->policy);
   } else {

@@ -117,10 +117,6 @@ uint64_t RandomNumber(IdSource& ids) {
 
 absl::StatusOr<std::unique_ptr<Store>> MakeMemory(const StoreOptions& options, uv_loop_s* loop,
                                                   const StoreParts& parts) {
-  if (options.acked_replicas > 0) {
-    return absl::InvalidArgumentError(
-        "--replication=acked:N needs a Redis with replicas; the embedded store has none");
-  }
   absl::StatusOr<std::string> folder = StateFolderOf(options.url);
   if (!folder.ok()) return folder.status();
   MemoryStoreOptions memory;
@@ -186,11 +182,6 @@ absl::StatusOr<std::vector<redis::RedisUrl>> ParseRedlock(absl::string_view url)
 
 absl::StatusOr<std::unique_ptr<Store>> MakeRedlock(const StoreOptions& options, uv_loop_s* loop,
                                                    const StoreParts& parts) {
-  if (options.acked_replicas > 0) {
-    return absl::InvalidArgumentError(
-        "--replication=acked:N cannot be used with redlock: its servers have no replicas, and a "
-        "quorum already stores each grant");
-  }
   RedlockOptions redlock;
   std::vector<std::unique_ptr<Store>> servers;
   for (const absl::string_view url : ServersOfRedlock(options.url)) {
@@ -225,11 +216,6 @@ absl::StatusOr<std::unique_ptr<Store>> MakeOver(
 
 absl::StatusOr<std::unique_ptr<Store>> MakeZooKeeper(const StoreOptions& options, uv_loop_s* loop,
                                                      const StoreParts& parts) {
-  if (options.acked_replicas > 0) {
-    return absl::InvalidArgumentError(
-        "--replication=acked:N cannot be used with zookeeper: a majority of its servers already "
-        "stores each grant");
-  }
   const auto random = [ids = parts.ids] { return RandomNumber(*ids); };
   absl::StatusOr<std::unique_ptr<versioned::RecordService>> service;
   if constexpr (kWithZooKeeper) {
@@ -244,11 +230,6 @@ absl::StatusOr<std::unique_ptr<Store>> MakeZooKeeper(const StoreOptions& options
 
 absl::StatusOr<std::unique_ptr<Store>> MakeEtcd(const StoreOptions& options, uv_loop_s* loop,
                                                 const StoreParts& parts) {
-  if (options.acked_replicas > 0) {
-    return absl::InvalidArgumentError(
-        "--replication=acked:N needs a Redis with replicas; a majority of etcd's members already "
-        "stores each grant");
-  }
   const auto random = [ids = parts.ids] { return RandomNumber(*ids); };
   absl::StatusOr<std::unique_ptr<versioned::RecordService>> service =
       MakeEtcdService({.url = options.url,
@@ -395,12 +376,14 @@ struct StoreKind {
   decltype(DiagnoseStore)& diagnose;
   decltype(DiagnoseAtStart)& diagnose_at_start;
   decltype(FilesOfStore)& files;
+  absl::string_view why_not_acked = {};  // empty: it supports --replication=acked:N
 };
 
 // clang-format off
 const StoreKind kStores[] = {
     {{{"memory", "memory:, memory:/absolute/folder", IsFolderOrNothing}},
-     NoCheck, MakeMemory, DiagnoseMemory, NoFindings, NoFiles},
+     NoCheck, MakeMemory, DiagnoseMemory, NoFindings, NoFiles,
+     "needs a Redis with replicas; the embedded store has none"},
     {{{"redis", "redis://HOST:PORT/DB", IsServer},
       {"rediss", "rediss://HOST:PORT/DB", IsServer},
       {"redis+unix", "redis+unix:///path/to/socket", IsSocket},
@@ -410,12 +393,16 @@ const StoreKind kStores[] = {
       {"rediss+cluster", "rediss+cluster://HOST:PORT,HOST:PORT/", IsServer}},
      CheckWith<ParseRedis>, MakeRedis, DiagnoseRedis, DiagnoseRedisAtStart, FilesOfRedis},
     {{{"redlock", "redlock:redis://HOST,redis://HOST,redis://HOST", IsList}},
-     CheckWith<ParseRedlock>, MakeRedlock, DiagnoseRedis, DiagnoseRedisAtStart, FilesOfRedis},
+     CheckWith<ParseRedlock>, MakeRedlock, DiagnoseRedis, DiagnoseRedisAtStart, FilesOfRedis,
+     "cannot be used with redlock: its servers have no replicas, and a quorum already stores each "
+     "grant"},
     {{{"zookeeper", "zookeeper://HOST:PORT,HOST:PORT/PATH", IsServer}},
-     CheckWith<ParseZooKeeper>, MakeZooKeeper, DiagnoseZooKeeper, NoFindings, FilesOfZooKeeper},
+     CheckWith<ParseZooKeeper>, MakeZooKeeper, DiagnoseZooKeeper, NoFindings, FilesOfZooKeeper,
+     "cannot be used with zookeeper: a majority of its servers already stores each grant"},
     {{{"etcd", "etcd://HOST:PORT,HOST:PORT/PREFIX", IsServer},
       {"etcds", "etcds://HOST:PORT,HOST:PORT/PREFIX", IsServer}},
-     CheckWith<etcd::ParseEtcdUrl>, MakeEtcd, DiagnoseEtcd, NoFindings, FilesOfEtcd},
+     CheckWith<etcd::ParseEtcdUrl>, MakeEtcd, DiagnoseEtcd, NoFindings, FilesOfEtcd,
+     "needs a Redis with replicas; a majority of etcd's members already stores each grant"},
     {{{"postgresql", "postgresql://USER@HOST:PORT/DATABASE", IsServerOrDefault},
       {"postgres", "postgres://USER@HOST:PORT/DATABASE", IsServerOrDefault}},
      CheckWith<ParsePostgres>, MakePostgres, DiagnosePostgres, NoFindings, FilesOfPostgres},
@@ -477,9 +464,24 @@ absl::Status CheckStoreUrl(absl::string_view url) {
   return fits ? store->check_url(url) : absl::InvalidArgumentError(WhatIsAllowed(""));
 }
 
+absl::Status CheckStoreOptions(const StoreOptions& options) {
+  if (absl::Status valid = CheckStoreUrl(options.url); !valid.ok()) return valid;
+  const absl::string_view why_not_acked = FindStore(options.url)->why_not_acked;
+  if (options.acked_replicas > 0 && !why_not_acked.empty()) {
+    return absl::InvalidArgumentError(absl::StrCat("--replication=acked:N ", why_not_acked));
+  }
+  // Redis uses the first hash tag of a key, which must be the lock's own.
+  if (absl::EndsWith(SchemeOf(options.url), "+cluster") &&
+      absl::StrContains(options.redis_prefix, '{')) {
+    return Fail(Reason::kInvalidField, "redis-prefix",
+                "a prefix cannot have a hash tag with redis+cluster://; remove the braces");
+  }
+  return absl::OkStatus();
+}
+
 absl::StatusOr<std::unique_ptr<Store>> MakeStore(const StoreOptions& options, uv_loop_s* loop,
                                                  const StoreParts& parts) {
-  absl::Status valid = CheckStoreUrl(options.url);
+  absl::Status valid = CheckStoreOptions(options);
   if (!valid.ok()) return valid;
   return FindStore(options.url)->make(options, loop, parts);
 }

@@ -49,6 +49,9 @@ std::vector<absl::string_view> StoreSchemes();
 // lists what is allowed, names the nearest where the scheme is unknown, and shows no password.
 absl::Status CheckStoreUrl(absl::string_view url);
 
+// CheckStoreUrl, and whether that store supports the other options. It reads and connects nothing.
+absl::Status CheckStoreOptions(const StoreOptions& options);
+
 // The URLs in "redlock:URL,URL,URL".
 std::vector<absl::string_view> ServersOfRedlock(absl::string_view url);
 

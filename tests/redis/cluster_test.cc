@@ -123,13 +123,6 @@ TEST_F(ClusterTest, AServerOfItsOwnIsNoCluster) {
   EXPECT_THAT(down->detail, HasSubstr("cluster support disabled"));
 }
 
-TEST_F(ClusterTest, APrefixWithBracesIsRefused) {
-  RedisStoreOptions options;
-  options.url = "redis+cluster://127.0.0.1:1/";
-  options.prefix = "{all}:";
-  EXPECT_FALSE(MakeRedisStore(options, loop_.uv()).ok());
-}
-
 TEST_F(ClusterTest, WhoHasOnlyLookedAtAKeyHasNotSeenItsSlotInUse) {
   ASSERT_NO_FATAL_FAILURE(StartCluster());
   auto client = Up(At(Url()));

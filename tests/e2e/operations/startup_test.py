@@ -52,6 +52,22 @@ def test_the_embedded_store_is_refused_if_a_shared_one_is_required(variables, ca
     assert refused.returncode == 64 and cause in refused.stderr
 
 
+@pytest.mark.parametrize(("store", "option", "cause"), [
+    ("redis+cluster://127.0.0.1:1/", "--redis-prefix={a}:", "cannot have a hash tag"),
+    ("etcd://127.0.0.1:1/", "--replication=acked:1", "majority of etcd's members"),
+])
+def test_a_check_and_a_start_refuse_options_that_the_store_lacks(store, option, cause):
+    assert run("holdfastd", "--check-config", f"--store={store}").returncode == 0
+    refused = run("holdfastd", "--check-config", f"--store={store}", option)
+    assert refused.returncode == 64 and cause in refused.stderr
+    started = run("holdfastd", "--listen=127.0.0.1:0", f"--store={store}", option)
+    assert started.returncode == 69 and cause in started.stderr
+
+
+def test_a_configuration_can_be_checked_without_the_url_of_its_store():
+    assert run("holdfastd", "--check-config", "--replication=acked:1").returncode == 0
+
+
 def test_the_image_keeps_the_first_valid_settings(tmp_path):
     def start(config, **variables):
         (tmp_path / "given.yaml").write_text(config)
