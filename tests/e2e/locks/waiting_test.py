@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What a blocked waiter costs the store, and how exactly its wait ends."""
 
+import contextlib
 import statistics
 
 import pytest
@@ -42,17 +43,21 @@ def waiter(daemons):
         yield session
 
 
-def stand_in_line(redis_server, length):
+@contextlib.contextmanager
+def joining_line(redis_server, length):
+    """Ends after the attempt that follows the daemon's subscription, so that it is not counted as a call of a blocked waiter."""
+    with contextlib.closing(StoreCalls(redis_server, "default:k")) as seen:
+        yield
+        until(lambda: "SUBSCRIBE EVALSHA" in " ".join(call.split()[0] for _, call in seen.calls), TIMEOUT, "it asks again")
     until(lambda: redis_server.client.zcard(LINE) == length, TIMEOUT, f"{length} stand in line")
-    until(lambda: redis_server.client.pubsub_numsub("holdfast:#free:default:k")[0][1:] == (1,), TIMEOUT, "it listens")
 
 
 @pytest.mark.parametrize("ordering, stands", [(types_pb2.ORDERING_BARGING, 1), (types_pb2.ORDERING_FIFO, WAITERS)])
 def test_a_blocked_waiter_costs_a_store_call_in_five_seconds(redis_server, holder, waiter, ordering, stands):
     holder.acquire("k", lease=60)
-    for _ in range(WAITERS):
-        waiter.begin_acquire("k", wait=60, ordering=ordering)
-    stand_in_line(redis_server, stands)
+    with joining_line(redis_server, stands):
+        for _ in range(WAITERS):
+            waiter.begin_acquire("k", wait=60, ordering=ordering)
     calls = StoreCalls(redis_server, KEY)
     boot_to(boot_now() + 11)
     calls.close()
@@ -62,8 +67,8 @@ def test_a_blocked_waiter_costs_a_store_call_in_five_seconds(redis_server, holde
 
 def test_a_waiter_asks_once_at_the_holders_deadline(redis_server, holder, waiter):
     holder.acquire("k", lease=3)
-    waiting = waiter.begin_acquire("k", wait=60)
-    stand_in_line(redis_server, 1)
+    with joining_line(redis_server, 1):
+        waiting = waiter.begin_acquire("k", wait=60)
     calls = StoreCalls(redis_server, KEY)
     assert outcome(waiting.result(5)) == "ACQUIRED"
     calls.close()
