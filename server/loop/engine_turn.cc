@@ -75,6 +75,7 @@ void EngineLoop::Impl::OnStoreEvent(StoreEvent event) {
     case StoreEvent::Kind::kNews:
     case StoreEvent::Kind::kNewsMissed:
     case StoreEvent::Kind::kAudience:
+    case StoreEvent::Kind::kPartialStall:
       break;
   }
   engine_.OnStoreEvent(event, ToldAt());

@@ -539,6 +539,9 @@ struct StoreEvent {
     kForgot,
     // A grace period has begun, or its end has changed. A `remaining` of 0 means that it is over.
     kGrace,
+    // `stalled` says whether requests for some keys wait, while the store can serve others. They
+    // would fill the limits on requests in flight, so the store queues all requests meanwhile.
+    kPartialStall,
     kNews,        // a watch event, in `news`
     kNewsMissed,  // watch events may have been missed before this
     kAudience,    // `watched` says whether any daemon has a watcher
@@ -555,6 +558,7 @@ struct StoreEvent {
   // kUp: how many acquires and releases to have in flight; 0: the store schedules them fairly
   // itself.
   size_t window = 0;
+  bool stalled = false;  // kPartialStall
 };
 
 }  // namespace holdfast

@@ -71,6 +71,8 @@ bool RunStep(Parts& p, DeferredTask& task) {
     case DeferredTask::Kind::kWakeKeys:
     case DeferredTask::Kind::kStoreUp:
       return p.recovery.ContinueWake(task);
+    case DeferredTask::Kind::kRenewWaiting:
+      return p.watchdog.SendNextWaiting();
     case DeferredTask::Kind::kReclaim:
       return p.recovery.ContinueReclaim(task);
     case DeferredTask::Kind::kStoreDown:
@@ -306,6 +308,9 @@ void Engine::OnStoreEvent(const StoreEvent& event, BootTime now) {
       break;
     case StoreEvent::Kind::kGrace:
       p.recovery.OnGrace(event.remaining);
+      break;
+    case StoreEvent::Kind::kPartialStall:
+      p.recovery.OnPartialStall(event.stalled);
       break;
   }
   Finish(p);

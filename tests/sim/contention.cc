@@ -38,6 +38,7 @@ void Contention::DrawLimits() {
   // So that most ends of sessions are met half done.
   options.steps_per_turn = 1 + s_.seed % 3;
   if (s_.seed % 4 == 1) options.renewals_at_once = 1 + s_.seed / 4 % 2;
+  s_.options.partial_stalls = s_.seed % 7 == 0;
   if (s_.seed % 8 == 5) {
     options.max_waiters = 4;
     options.max_waiters_per_session = 3;

@@ -233,6 +233,10 @@ void Daemon::OnStoreReply(StoreReply reply) {
   }
   queue_checks_.OnReply(reply);
   engine_.OnStoreReply(std::move(reply), process_.Now());
+  if (!options_.partial_stalls || ++store_replies_ % 5 != 0) return;
+  StoreEvent stall{StoreEvent::Kind::kPartialStall, {}, {}, ""};
+  stall.stalled = store_replies_ % 10 != 0;
+  engine_.OnStoreEvent(stall, process_.Now());
 }
 
 void Daemon::OnStoreEvent(StoreEvent event) {

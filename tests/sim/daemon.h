@@ -37,7 +37,8 @@ struct DaemonOptions {
   engine::EngineOptions engine;
   double drift = kUsualDrift;
   bool behind_proxy = false;
-  bool tiny_window = false;  // at most two store requests are in flight
+  bool tiny_window = false;     // at most two store requests are in flight
+  bool partial_stalls = false;  // the limits on requests in flight are lifted now and then
   // The engine's consistency check costs more than a loop iteration.
   uint64_t iterations_per_check = 8;
   Nanos wait_slack = 0;  // how long a slow store may delay a grant beyond its wait
@@ -162,6 +163,7 @@ class Daemon final : private StoreListener {
       requests_;  // their holds, and when they were sent
   std::set<std::string> released_;
   uint64_t iterations_ = 0;
+  uint64_t store_replies_ = 0;
   uint64_t incidents_seen_ = 0;
   uint64_t losses_seen_ = 0;
 };

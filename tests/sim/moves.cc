@@ -89,6 +89,7 @@ void Moves::SetUp() {
   options.default_fifo = world_.Chance(0.3);
   if (s_.seed % 3 == 0) options.policy = std::make_shared<SimPolicy>();
   s_.options.tiny_window = workload.burst == 1;
+  s_.options.partial_stalls = s_.seed % 14 == 0;
   if (on_redis_) {
     using failover::Topology;
     // Daemons then stay on the replaced primary for longer than a session's ttl.

@@ -63,6 +63,7 @@ StoreRequest& Outbox::NewRequest() {
 StoreRequest& Outbox::NewKeyRequest(Key& key) {
   StoreRequest& request = NewRequest();
   key_requests_.Add(request.id, &key);
+  if (env_.store_partly_stalled) has_stall_backlog_ = true;
   return request;
 }
 
@@ -70,7 +71,11 @@ void Outbox::Post(decltype(StoreRequest::op) op) {
   out_.requests.push_back(StoreRequest{++last_request_, std::move(op)});
 }
 
-Key* Outbox::TakeKeyRequest(uint64_t request) { return key_requests_.Take(request); }
+Key* Outbox::TakeKeyRequest(uint64_t request) {
+  Key* const key = key_requests_.Take(request);
+  if (key_requests_.size() < env_.store_window) has_stall_backlog_ = false;
+  return key;
+}
 
 std::optional<InFlight> Outbox::TakeInFlight(uint64_t request) {
   const auto found = in_flight_.find(request);

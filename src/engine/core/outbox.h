@@ -192,7 +192,8 @@ class Outbox {
   // Whether another KeyRequest may be sent. A store can limit how many are in flight, which is
   // called its window.
   bool HasRoomInWindow() const {
-    return env_.store_window == 0 || key_requests_.size() < env_.store_window;
+    return env_.store_window == 0 || key_requests_.size() < env_.store_window ||
+           env_.store_partly_stalled || has_stall_backlog_;
   }
   // Whether any request is in flight, other than the watchdog's renewals.
   bool awaits_store() const { return key_requests_.size() + in_flight_.size() > 0; }
@@ -215,6 +216,9 @@ class Outbox {
   Agenda& agenda_;
   Output out_;
   IdMap<Key*> key_requests_;
+  // Requests from a partial stall may still fill the window. It stays lifted until they have
+  // drained, or they would hold up the other keys again.
+  bool has_stall_backlog_ = false;
   LargeMap<uint64_t, InFlight> in_flight_;
   uint64_t last_request_ = 0;
 };

@@ -128,11 +128,7 @@ void Watchdog::Review(Hold& hold) {
     const bool late = ctx_.now.nanos() - hold.renewal.at.nanos() > hold.lease_ns / kLatePartOfLease;
     if (late && holds_.all().size() > limits::kRenewalsAtOnce)
       ctx_.overloaded_until = ctx_.now + kOverloadPause;
-    if (in_flight_ >= ctx_.options.renewals_at_once) {
-      Postpone(hold);
-    } else {
-      SendRenewal(hold);
-    }
+    HasRoom() ? SendRenewal(hold) : Postpone(hold);
   }
   Arm(hold);
 }
@@ -156,15 +152,23 @@ void Watchdog::Postpone(Hold& hold) {
   waiting_.Arm({TimerKind::kHold, hold.id, hold.session->id}, hold.lease_end, &none);
 }
 
+bool Watchdog::HasRoom() const {
+  return in_flight_ < ctx_.options.renewals_at_once || ctx_.store_partly_stalled;
+}
+
+bool Watchdog::SendNextWaiting() {
+  // ResumeRenewal follows when the store is back.
+  if (!ctx_.store_up || !HasRoom()) return false;
+  const std::optional<Timer> next = waiting_.TakeDue(BootTime::Infinite());
+  if (!next.has_value()) return false;
+  Hold* const hold = holds_.Find(next->id);
+  if (hold != nullptr && std::exchange(hold->renewal.waits, false)) Review(*hold);
+  return true;
+}
+
 void Watchdog::SendWaiting() {
-  if (!ctx_.store_up) return;  // ResumeRenewal follows when the store is back
   for (int reviews = 0; reviews < kMaxReviews || in_flight_ == 0; ++reviews) {
-    if (in_flight_ >= ctx_.options.renewals_at_once) return;
-    const std::optional<Timer> next = waiting_.TakeDue(BootTime::Infinite());
-    if (!next.has_value()) return;
-    Hold* const hold = holds_.Find(next->id);
-    if (hold == nullptr || !std::exchange(hold->renewal.waits, false)) continue;
-    Review(*hold);
+    if (!SendNextWaiting()) return;
   }
 }
 

@@ -29,6 +29,9 @@ class Watchdog {
   // The store is back: makes a renewal that waited for it due now.
   void ResumeRenewal(Hold& hold);
 
+  // Reviews the next hold whose renewal was postponed. False: there is none, or no room for it.
+  bool SendNextWaiting();
+
   void OnTimer(LocalId hold);
   void OnRenewed(ForRenewal renewal, const StoreReply& reply);
 
@@ -51,6 +54,7 @@ class Watchdog {
   BootTime DueAfter(const Hold& hold, BootTime last) const;
   // Does whatever is due for the hold, and arms its timer again.
   void Review(Hold& hold);
+  bool HasRoom() const;
   void SendRenewal(Hold& hold);
   void Postpone(Hold& hold);
   void SendWaiting();

@@ -46,6 +46,13 @@ void StoreRecovery::OnGrace(absl::Duration remaining) {
   }
 }
 
+void StoreRecovery::OnPartialStall(bool stalled) {
+  ctx_.store_partly_stalled = stalled;
+  if (!stalled) return;
+  scheduler_.SendQueued();
+  ctx_.tasks.Begin({.kind = DeferredTask::Kind::kRenewWaiting});
+}
+
 bool StoreRecovery::ContinueWake(DeferredTask& task) {
   const bool store_is_new = task.kind == DeferredTask::Kind::kStoreUp;
   if (task.phase == DeferredTask::Phase::kKeys) {

@@ -32,6 +32,7 @@ class StoreRecovery {
   // every hold counts as unconfirmed until the store shows it again.
   void OnDataLoss();
   void OnGrace(absl::Duration remaining);
+  void OnPartialStall(bool stalled);
   // To be called after each input.
   void ReportIfReclaimed();
 

@@ -51,6 +51,7 @@ struct DeferredTask {
     kResumed,       // cancels and releases what a resumed client does not know of
     kWakeKeys,      // lets the first waiter of each key try again
     kStoreUp,       // the same, for blocked keys too, and restarts the renewals
+    kRenewWaiting,  // sends the renewals that waited for a limit that has been lifted
     kReclaim,       // renews or reclaims every hold after the store lost data
     kStoreDown,     // fails the acquires that do not wait
     kDrain,         // notifies the sessions of a drain and fails the waiters

@@ -47,6 +47,8 @@ struct Environment {
 
   // ---- The store, as it last reported. StoreRecovery keeps these current.
   bool store_up = false;
+  // Lifts `store_window` and the limit on renewals in flight (StoreEvent::kPartialStall).
+  bool store_partly_stalled = false;
   StoreFailure store_down{StoreFailureKind::kUnreachable, false, ""};  // why it is not up
   uint64_t store_connection = 1;  // increases at each disconnect, which ends all subscriptions
   // Counts data losses: increases whenever the store may have lost holds.

@@ -237,6 +237,7 @@ void Redlock::OnMemberEvent(size_t member, StoreEvent event) {
     case StoreEvent::Kind::kAudience:
       return notifications_.UpdateAudience();
     case StoreEvent::Kind::kContended:
+    case StoreEvent::Kind::kPartialStall:
       return;
   }
 }

@@ -26,6 +26,46 @@ TEST(Overload, ABurstDelaysANeighbourByOneWindow) {
   EXPECT_TRUE(rig.Answer<Grant>(1, last).has_value());
 }
 
+void ReportPartialStall(EngineRig& rig, bool stalled) {
+  StoreEvent event{StoreEvent::Kind::kPartialStall, {}, {}, ""};
+  event.stalled = stalled;
+  rig.engine().OnStoreEvent(event, rig.now());
+  rig.Pass(absl::Milliseconds(10));
+}
+
+TEST(Overload, APartialStallLiftsTheWindowUntilItsBacklogIsGone) {
+  EngineRig rig;
+  StoreEvent up;
+  up.window = 4;
+  rig.engine().OnStoreEvent(up, rig.now());
+  rig.Open(1);
+  rig.HoldUp();
+  for (int i = 0; i < 50; ++i) rig.Ask(1, rig.MakeAcquire(absl::StrCat("burst-", i)));
+  EXPECT_EQ(rig.held_up().size(), 4U);
+  ReportPartialStall(rig, true);
+  EXPECT_EQ(rig.held_up().size(), 50U);
+  ReportPartialStall(rig, false);
+  rig.Ask(1, rig.MakeAcquire("later"));
+  EXPECT_EQ(rig.held_up().size(), 51U);
+  rig.LetGo();
+  rig.HoldUp();
+  for (int i = 0; i < 50; ++i) rig.Ask(1, rig.MakeAcquire(absl::StrCat("again-", i)));
+  EXPECT_EQ(rig.held_up().size(), 4U);
+}
+
+TEST(Overload, APartialStallSendsAllPostponedRenewalsWithoutAResponse) {
+  EngineOptions options;
+  options.renewals_at_once = 2;
+  EngineRig rig(options);
+  rig.Open(1, absl::Minutes(1));
+  for (int i = 0; i < 200; ++i) rig.Take(1, rig.MakeAcquire(absl::StrCat(i)));
+  rig.HoldUp();
+  rig.Pass(absl::Seconds(11));
+  EXPECT_EQ(rig.held_up().size(), 2U);
+  ReportPartialStall(rig, true);
+  EXPECT_EQ(rig.held_up().size(), 200U);
+}
+
 TEST(Overload, LateRenewalsRefuseNewLocksBeforeOneIsLost) {
   EngineRig rig;
   rig.Open(1, absl::Minutes(1));

@@ -130,6 +130,11 @@ void ClusterNode::Submit(StoreRequest&& request) {
   early_.push_back(std::move(request));
 }
 
+bool ClusterNode::IsSilentSince(BootTime time) {
+  // A node that is known to be down fails its requests at once.
+  return (up || !was_tried) && connection_.WaitingSince().value_or(BootTime::Infinite()) <= time;
+}
+
 void ClusterNode::OnStoreReply(StoreReply reply) { cluster_.OnNodeReply(std::move(reply)); }
 
 void ClusterNode::NoteGrace(absl::Duration remaining, const std::string& why) {

@@ -58,6 +58,10 @@ class ClusterNode final : public NodeState,
   // The result of a read that the watch feed had to make at another node.
   void OnReadElsewhere(Result result) { responder_.Respond(kFeedRequestId, std::move(result)); }
 
+  // Whether requests wait for the server, which has not responded since `time`.
+  bool IsSilentSince(BootTime time);
+  const SlotGate& gate() const { return gate_; }
+
   Connection& connection() { return connection_; }
   Subscriber& subscriber() { return node_.subscriber(); }
   BootTime confirmed() { return node_.server_clock().confirmed(); }

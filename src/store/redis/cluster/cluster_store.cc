@@ -269,6 +269,25 @@ void ClusterStore::Flush() {
   for (const std::shared_ptr<NodeState>& node : dropped_) ClusterNode::Of(*node).Flush();
   dropped_.clear();
   for (const auto& [key, node] : topology_.nodes) ClusterNode::Of(*node).Flush();
+  if (const bool stalled = IsPartlyStalled(); std::exchange(partly_stalled_, stalled) != stalled) {
+    StoreEvent event{StoreEvent::Kind::kPartialStall, {}, {}, ""};
+    event.stalled = stalled;
+    Emit(std::move(event));
+  }
+}
+
+bool ClusterStore::IsPartlyStalled() {
+  const BootTime since = clock_.Now() - kSlowResponse;
+  bool stalled = !unrouted_.empty() &&
+                 topology_.route(layout_.SlotOf(NameOf(unrouted_.front()))).sought_since <= since;
+  bool serves = false;
+  for (const auto& [key, state] : topology_.nodes) {
+    ClusterNode& node = ClusterNode::Of(*state);
+    const bool silent = node.IsSilentSince(since);
+    stalled = stalled || silent || node.gate().HasWaitedForMoveSince(since);
+    serves = serves || (node.up && !silent);
+  }
+  return stalled && serves;
 }
 
 void ClusterStore::Dispatch(StoreRequest&& request) {

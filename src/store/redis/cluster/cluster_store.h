@@ -82,6 +82,10 @@ class ClusterStore final : public Store {
   Connection* ConnectionFor(int slot) const;
   void NoteUp(const std::string& detail);
   void NoteDown(const std::string& why);
+  // Whether requests have waited long for a silent node, a migration or a slot without a node,
+  // while some node responds. The polls of the nodes cause a Flush() that asks at least every
+  // second.
+  bool IsPartlyStalled();
   void Dispatch(StoreRequest&& request);
   void Route(StoreRequest&& request);
   // The request's slot has moved, or no node has it. Asks for a new slot map, and routes the
@@ -113,6 +117,7 @@ class ClusterStore final : public Store {
   Record layout_state_ = Record::kUnread;
   bool up_ = false;
   bool watched_ = false;
+  bool partly_stalled_ = false;
   // Of the servers that slots have left. A slot may have no known server for a moment.
   CautiousClock former_clocks_{options_.max_lease};
   bool slots_moved_ = false;  // since the last Flush()

@@ -187,6 +187,12 @@ bool SlotGate::IsMoving(int number) const {
   return it != slots_.end() && it->second->pauses == Why::kMoving;
 }
 
+bool SlotGate::HasWaitedForMoveSince(BootTime time) const {
+  return std::ranges::any_of(pausing_, [&](int number) {
+    return IsMoving(number) && slots_.at(number)->pauses_since <= time;
+  });
+}
+
 void SlotGate::OnTimer() {
   const BootTime now = clock_.Now();
   for (const int number : std::vector<int>(pausing_.begin(), pausing_.end())) {

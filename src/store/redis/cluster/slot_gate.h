@@ -87,6 +87,8 @@ class SlotGate {
   Commands Clear();
 
   bool IsMoving(int slot) const;
+  // Whether calls have waited for a migration since `time` or longer.
+  bool HasWaitedForMoveSince(BootTime time) const;
   // Only for a slot that has had a call.
   const std::string& MarkerOf(int slot) const { return slots_.at(slot)->marker; }
   const KeyLayout& LayoutOf(int slot) const { return slots_.at(slot)->layout; }

@@ -116,6 +116,8 @@ class Connection final : private AsyncSocket::Listener, private Reconnector::Lin
   const RedisUrl& server() const { return server_; }
   // During a reply's handler, this is when the reply arrived.
   BootTime last_progress() const { return last_progress_; }
+  // Since when a reply or the end of an attempt has been due, if one is.
+  std::optional<BootTime> WaitingSince() override;
   absl::Duration reply_timeout() const { return options_.reply_timeout; }
   size_t turn() const { return reconnector_.turn(); }
 
@@ -126,7 +128,6 @@ class Connection final : private AsyncSocket::Listener, private Reconnector::Lin
   void OnSocketClosed(std::string why, bool by_us) override;
 
   void Connect(size_t turn) override;
-  std::optional<BootTime> WaitingSince() override;
   void GiveUp(absl::Duration waited) override;
   std::shared_ptr<void> Probe(size_t turn, std::function<void()> answered) override;
 
