@@ -6,6 +6,8 @@
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
+# See scripts/install-toolchain.
+export PATH := $(CURDIR)/.deps/bin:$(PATH)
 # ctest's slots: see tests/schedule.txt.
 export JOBS := $(shell echo $$((7 * $$(nproc))))
 PYTEST := /usr/bin/python3 -B -m pytest
