@@ -2,7 +2,13 @@
 #
 # Compiler options. `holdfast_options` is linked by every target of ours and not by generated code.
 
-set(CMAKE_CXX_STANDARD 20)
+# The arm64 test has only Debian's cross-compiler.
+if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 16 AND NOT CMAKE_CROSSCOMPILING)
+  message(FATAL_ERROR "Holdfast needs GCC 16, and ${CMAKE_CXX_COMPILER} is ${CMAKE_CXX_COMPILER_VERSION}")
+endif()
+
+set(CMAKE_C_STANDARD 23)
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
@@ -31,6 +37,9 @@ find_program(mold_program mold NO_CACHE)
 if(mold_program AND NOT CMAKE_BUILD_TYPE STREQUAL Release)
   add_link_options(-fuse-ld=mold)
 endif()
+
+# Debian's Abseil includes <ciso646>, which has a #warning.
+add_compile_options(-Wno-cpp)
 
 # hiredis asks its users for it; precompiled headers need it to be the same everywhere.
 add_compile_definitions(_FILE_OFFSET_BITS=64)

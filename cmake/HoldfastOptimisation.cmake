@@ -13,8 +13,8 @@ set(HOLDFAST_COLD_CODE
   client/cli "server/(admin|config|fleet|metrics|process|standard)" ".*/diagnosis" src/store/redis/linker
   "proto/(grpc|stubs|holdfast/v1/admin)")
 
-# -O2 implies these options, and GCC 13 and later reject a precompiled header if they differ.
-if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 13 AND CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
+# -O2 implies these options, and GCC rejects a precompiled header if they differ.
+if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
   set(HOLDFAST_IMPLIED_BY_O2 -munroll-only-small-loops -mvzeroupper)
 endif()
 

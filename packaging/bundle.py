@@ -62,7 +62,7 @@ class Build:
         """The archives from which the linker took code, and the libraries that are only headers."""
         maps = "".join((self.folder / f"bin/{name}.map").read_text() for name in programs)
         archives = set(re.findall(r"^(/.+?\.a)\(", maps, re.MULTILINE))  # our own have relative paths
-        return [*map(Path, archives), *(self.find(name, "include", "usr/include") for name in HEADER_ONLY)]
+        return [*map(Path, archives), *(self.find(name, "include", "usr/include", "/usr/include") for name in HEADER_ONLY)]
 
 
 def replace_prefix(content: bytes, prefix: bytes) -> bytes:

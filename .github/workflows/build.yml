@@ -37,11 +37,21 @@ jobs:
         with:
           fetch-depth: 0 # the contract is compared with a released commit
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: apt-get install -y --no-install-recommends curl
+      - run: apt-get install -y --no-install-recommends bzip2 curl
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - uses: actions/setup-java@v4
+        with:
+          distribution: temurin
+          java-version: 25
+      - uses: stCarolas/setup-maven@v5
+        with:
+          maven-version: 3.10.3
       - uses: actions/setup-dotnet@v4
         with:
           dotnet-version: 10.0.100
-      # Formatting, warnings and clang-tidy's findings are defined by Debian 12's compilers.
+      # Formatting is defined by Debian 12's clang-format.
       - run: ${{ matrix.debian == 12 && '.ci/run' || 'make test-all' }}
 
   sanitizers:
@@ -51,9 +61,12 @@ jobs:
       image: debian:12
       options: --init --cap-add=SYS_PTRACE # for LeakSanitizer
     steps:
-      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git make
+      - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates git make
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - run: make check-sanitizers
 
   image:

@@ -4,7 +4,7 @@ target_include_directories(holdfast_lock PUBLIC include)
 add_subdirectory(testing)
 
 if(NOT PROJECT_IS_TOP_LEVEL) # the names that the installed package has
-  target_compile_features(holdfast_lock INTERFACE cxx_std_20)
+  target_compile_features(holdfast_lock INTERFACE cxx_std_23)
   add_library(holdfast::holdfast ALIAS holdfast_lock)
   add_library(holdfast::testing ALIAS holdfast_testing)
 elseif(HOLDFAST_CLIENT_ONLY)

@@ -34,7 +34,7 @@ def check(*files):
 
 
 def test_a_program_built_with_the_release_flags_passes(folder):
-    (folder / "CMakeLists.txt").write_text(f"""cmake_minimum_required(VERSION 3.25)
+    (folder / "CMakeLists.txt").write_text(f"""cmake_minimum_required(VERSION 4.4)
         project(sample CXX)
         include({ROOT}/cmake/HoldfastHardening.cmake)
         add_executable(sample main.cc)""")
