@@ -62,7 +62,7 @@ def write_wheel(build: Build, tree: Path, work: Path, out: Path) -> Path:
     info = work / f"holdfast_server-{VERSION}.dist-info"
     info.mkdir()
     (info / "METADATA").write_text(
-        f"Metadata-Version: 2.1\nName: holdfast-server\nVersion: {VERSION}\nSummary: {SUMMARY}\nRequires-Python: >=3.8\n"
+        f"Metadata-Version: 2.1\nName: holdfast-server\nVersion: {VERSION}\nSummary: {SUMMARY}\nRequires-Python: >=3.15\n"
         "License: Apache-2.0; for the bundled libraries see holdfast_server/share/doc/holdfast/third-party\n")
     tag = "py3-none-manylinux_{}_{}_{}".format(*build.glibc, build.machine)
     (info / "WHEEL").write_text(f"Wheel-Version: 1.0\nGenerator: holdfast\nRoot-Is-Purelib: false\nTag: {tag}\n")

@@ -230,6 +230,26 @@ def test_the_sql_example_rejects_the_stale_writer():
     assert output == "B wrote: True\nA wrote: False\nA lost the lock: MAX_HOLD\nbalance: 70\n"
 
 
+@pytest.mark.parametrize("method", ["lock", "acquire"])
+def test_a_lock_stays_held_if_its_exit_stack_gives_it_up(client, key, method):
+    with contextlib.ExitStack() as stack:
+        lock = stack.enter_context(getattr(client, method)(key))
+        stack.pop_all()
+    assert lock.held
+    lock.release()
+
+    async def main():
+        async with holdfast.aio.Client(connect_timeout=30) as other:
+            manager = await other.acquire(f"{key}/aio") if method == "acquire" else other.lock(f"{key}/aio")
+            async with contextlib.AsyncExitStack() as stack:
+                lock = await stack.enter_async_context(manager)
+                stack.pop_all()
+            assert lock.held
+            await lock.release()
+
+    asyncio.run(main())
+
+
 @pytest.mark.parametrize("kind", [holdfast.aio.Lock, holdfast.aio.LockScope])
 def test_the_asyncio_exits_are_coroutine_functions_for_mocks_and_exit_stacks(key, kind):
     async def main():

@@ -2,6 +2,9 @@
 """What the shared suite cannot see of sessions that outlive a connection."""
 
 import os
+import subprocess
+import sys
+import textwrap
 
 import pytest
 from helpers import is_free, python, until
@@ -81,6 +84,30 @@ def test_a_clients_first_waiter_stays_queued_in_a_late_break(session):
 def test_a_normal_exit_releases_although_the_daemon_cannot_see_it(key, run):
     work = f"def work(): print(holdfast.Client(reconnect_grace=600).acquire({key!r}).held)"
     assert python("import holdfast, multiprocessing", work, run).stdout == "True\n"
+    assert is_free(key, wait=10)
+
+
+@pytest.mark.parametrize("method", ["fork", "forkserver", "spawn"])
+@pytest.mark.parametrize("kind", ["threading.Thread", "multiprocessing.Process"])
+def test_a_multiprocessing_child_releases_once_its_threads_and_children_have_ended(key, tmp_path, method, kind):
+    script = tmp_path / "script.py"
+    script.write_text(
+        textwrap.dedent(f"""
+            import multiprocessing, threading, time
+            def outlive():
+                import holdfast
+                time.sleep(1)  # an early release would have happened by now
+                print(holdfast.Client(connect_timeout=30).inspect({key!r}).locked)
+            def work():
+                global lock
+                import holdfast
+                lock = holdfast.Client(reconnect_grace=600, connect_timeout=30).acquire({key!r}, lease=60)
+                {kind}(target=outlive).start()
+            if __name__ == "__main__":
+                multiprocessing.get_context({method!r}).Process(target=work).start()
+        """)
+    )
+    assert subprocess.check_output([sys.executable, script], text=True, timeout=60) == "True\n"
     assert is_free(key, wait=10)
 
 

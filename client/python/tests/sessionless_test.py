@@ -125,15 +125,16 @@ def test_a_release_in_a_later_exit_hook_is_not_left_behind(key):
 
 def test_a_multiprocessing_child_flushes_its_releases(client, key):
     python(f"""
-        import holdfast, multiprocessing, threading
+        import holdfast, multiprocessing, time
         def child():
             client = holdfast.Client(background_release=True, reconnect_grace=60, connect_timeout=30)
             locks = [client.acquire(f"{key}/{{number}}") for number in range(50)]
-            # The I/O thread stalls until the child's exit has begun to flush.
-            broker, flushing = client._broker(), threading.Event()
-            flush = broker.flush
-            broker.flush = lambda: (flush(), flushing.set())[0]
-            broker.loop.post(flushing.wait)
+            # The I/O thread stalls until the child's exit has begun.
+            broker = client._broker()
+            def stall():
+                while not broker.exiting:
+                    time.sleep(0.01)
+            broker.loop.post(stall)
             for lock in locks:
                 lock.release()
         process = multiprocessing.get_context("fork").Process(target=child)

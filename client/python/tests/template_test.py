@@ -38,6 +38,18 @@ def test_methods_and_several_keys(client, key):
     assert (Bank().transfer(1, 2), Bank().transfer(2, 2)) == ([True, True], [False, True])
 
 
+def test_annotations_may_name_what_only_a_type_checker_imports(client, key):
+    @client.synchronized(key + ":{number}")
+    def pay(number: Decimal) -> Decimal:  # noqa: F821
+        return client.inspect(key + ":7").locked
+
+    @client.lock(key + ":{eu}")
+    def refund(number: Decimal):  # noqa: F821
+        return client.inspect(key + ":{eu}").locked
+
+    assert pay(7) and refund(7)
+
+
 def test_coroutines(key):
     client = holdfast.aio.Client(connect_timeout=30)
 

@@ -3,6 +3,8 @@
 
 import asyncio
 import contextlib
+import ctypes
+import inspect
 import os
 import pathlib
 import re
@@ -209,9 +211,18 @@ def test_daemon_ends_with_a_killed_process_that_has_forked():
         pid, address = test.stdout.readline().decode().split()
         with contextlib.ExitStack() as stack:
             stack.callback(subprocess.run, ["rm", "-r", folder_of(address)], check=True)
-            daemon = stack.enter_context(open(os.pidfd_open(int(pid))))
+            # pidfd_open, which the `os` of conda-forge's Python lacks.
+            daemon = stack.enter_context(open(ctypes.CDLL(None).syscall(434, int(pid), 0)))
             test.send_signal(signal.SIGKILL)
             assert select.select([daemon], [], [], 20)[0]
+
+
+@pytest.mark.parametrize("module", [holdfast, holdfast.aio, holdfast.testing, protocols])
+def test_public_signatures_can_be_inspected(module):
+    for name in module.__all__:
+        public = getattr(module, name)
+        for _, function in inspect.getmembers(public, inspect.isfunction) if inspect.isclass(public) else ():
+            inspect.signature(function)  # evaluates the annotations
 
 
 @pytest.mark.parametrize("name", protocols.__all__)

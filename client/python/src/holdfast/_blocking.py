@@ -58,7 +58,7 @@ def _runs_later(function: Callable[..., object], result: object) -> bool:
     return inspect.isgenerator(generator) or inspect.isasyncgen(generator)
 
 
-def _finished(function: Callable[..., T], result: T) -> T:
+def _finished[T](function: Callable[..., T], result: T) -> T:
     """Returns the result of a call, unless that has yet to run the function's body."""
     if not _runs_later(function, result):
         return result
@@ -80,7 +80,7 @@ def _run_until(steps: Steps[None], stop: threading.Event) -> bool:
     return False
 
 
-def _stopping(term: "Leadership", stop: threading.Event) -> threading.Event:
+def _stopping(term: Leadership, stop: threading.Event) -> threading.Event:
     """An event for the end of the term or of the loop. Setting it ends the thread that watches for those."""
     stopping = threading.Event()
 
@@ -225,7 +225,7 @@ class LockScope(Scope[Lock]):
 class Semaphore(LockScope):
     """Each acquire, `with` block or call of a decorated function takes one permit, whichever thread makes it."""
 
-    def __init__(self, client: "Client", key: str, permits: int, wait: Seconds | None, options: LockOptions) -> None:
+    def __init__(self, client: Client, key: str, permits: int, wait: Seconds | None, options: LockOptions) -> None:
         super().__init__(lambda: self.acquire())
         self._client, self._key, self._wait = client, key, wait
         self._options = semaphore_options(permits, options)
@@ -340,7 +340,7 @@ class Client(BaseClient):
                         stopping.set()
                 run_blocking(resigning)
 
-    def observe(self, election: str) -> Generator[Leader | None, None, None]:
+    def observe(self, election: str) -> Generator[Leader | None]:
         """Yields the current leader, or None, and then each change. It can miss terms during an outage."""
         return self._observe(check_keys([election])[0])
 
@@ -397,7 +397,7 @@ class Client(BaseClient):
             lock._abandon()
             raise
 
-    def _observe(self, election: str) -> Generator[Leader | None, None, None]:
+    def _observe(self, election: str) -> Generator[Leader | None]:
         with contextlib.closing(Observer(self._broker(), election).changes()) as changes:
             for change in changes:
                 if isinstance(change, Call):

@@ -6,7 +6,7 @@ import copy
 import math
 import weakref
 from collections.abc import Callable, Generator, Sequence
-from typing import Any, ClassVar, Generic, TypeVar
+from typing import Any, ClassVar
 
 from ._calls import RESPONSE_TIMEOUT, AcquireCall, Call, HoldCall
 from ._chain import Chain
@@ -20,15 +20,13 @@ from ._validity import clock
 from ._warnings import Warnings
 from .errors import ClientClosedError, HoldfastError
 
-T = TypeVar("T")
-
 _MAX_BACKGROUND_RELEASES = 1024
 
 #: The brokers that have a session or a job. This also keeps a forked child from finalizing its parent's.
-active: set["Broker"] = set()
+active: set[Broker] = set()
 
 
-class Job(Call, Generic[T]):
+class Job[T](Call):
     """Unary calls that follow the background releases of `keys`. `undo` runs if the caller does not get the result."""
 
     result: T
@@ -44,7 +42,7 @@ class Job(Call, Generic[T]):
         super().__init__(math.inf)  # the task has its own timeouts
         self.task, self.keys, self.undo, self.outlives_close = task, keys, undo, outlives_close
 
-    def perform(self, broker: "Broker") -> Generator[Call, None, T]:
+    def perform(self, broker: Broker) -> Generator[Call, None, T]:
         """The caller's steps."""
         broker.loop.post(lambda: broker.start(self))
         yield self
@@ -61,7 +59,6 @@ class Broker:
         self.dialer, self.loop = dialer, Loop()
         self.closed = False  # any thread may set it
         self.exiting = False
-        self.flushed = False  # for the last time, so a later release has to be awaited
         self.close_timeout = max(dialer.config.connect_timeout, RESPONSE_TIMEOUT) + 2 * CLOSE_TIMEOUT
         self._client = weakref.ref(client)
         self._sessions: list[Session] = []  # the newest last; older ones are retired
@@ -112,7 +109,7 @@ class Broker:
 
     def leave_to_background(self, claim: Claim, done: Call) -> bool:
         """Whether the caller need not wait for the release that it is about to post. Any thread may call it."""
-        if not self.dialer.config.background_release or self.exit_hook_ran or self.flushed:
+        if not self.dialer.config.background_release or self.exit_hook_ran:
             return False
         if len(self._releasing) >= _MAX_BACKGROUND_RELEASES:
             return False
@@ -129,11 +126,6 @@ class Broker:
     def await_releases(self, keys: Sequence[str]) -> Task[None]:
         """Waits for the background releases of the keys that have begun by now."""
         return _await_all(list(self._releases_of(keys)))
-
-    def flush(self) -> Generator[Call, None, None]:
-        """The caller's steps to wait for the background releases, and to allow no more."""
-        self.flushed = True
-        return Job(_await_all(list(self._releasing.copy())), outlives_close=True).perform(self)
 
     def start(self, job: Job[Any]) -> None:
         self._spawn_job(self._run(job))
@@ -195,7 +187,7 @@ class Broker:
         call.deadline = max(call.deadline, clock() + RESPONSE_TIMEOUT)
         self._acquire(call)
 
-    def _run(self, job: Job[T]) -> Task[None]:
+    def _run[T](self, job: Job[T]) -> Task[None]:
         def steps() -> Task[T]:
             yield from self.await_releases(job.keys)
             return (yield from job.task)

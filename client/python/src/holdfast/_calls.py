@@ -43,7 +43,7 @@ class Call:
     def time_out(self) -> None:
         self.finish(UnavailableError("the daemon did not respond"))
 
-    def follow(self, parts: "list[HoldCall]") -> None:
+    def follow(self, parts: list[HoldCall]) -> None:
         """Finishes when all parts have, with the first error."""
 
         def check() -> None:

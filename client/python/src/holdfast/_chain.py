@@ -69,7 +69,7 @@ class Chain:
         self._token = _probe.set(None)
 
     @classmethod
-    def current(cls) -> "Chain":
+    def current(cls) -> Chain:
         holder = current_holder()
         live = [chain for reference in _chains.get() if (chain := reference())]
         for chain in live:

@@ -5,7 +5,6 @@ import atexit
 import copy
 import functools
 import sys
-import threading
 from collections.abc import Sequence
 from typing import Unpack
 
@@ -38,8 +37,7 @@ def _close(brokers: Sequence[Broker]) -> Steps[None]:
         yield from calls
 
 
-@atexit.register
-def _close_at_exit() -> None:
+def _close_all() -> None:
     Broker.exit_hook_ran = True
     brokers = [broker for broker in _broker.active.copy() if not broker.loop.inherited]
     for broker in brokers:
@@ -47,23 +45,24 @@ def _close_at_exit() -> None:
     run_blocking(_close(brokers))
 
 
+def _close_with_child() -> bool:
+    """In a `multiprocessing` child, closes the clients once its own children have ended. False in other processes."""
+    if (util := sys.modules.get("multiprocessing.util")) and sys.modules["multiprocessing"].parent_process():
+        util.Finalize(None, _close_all, exitpriority=-sys.maxsize)
+        return True
+    return False
+
+
+@atexit.register
+def _close_at_exit() -> None:
+    if not _close_with_child():
+        _close_all()
+
+
 @functools.cache
 def _hook_child_exit(_process: tuple[int, int]) -> None:
-    """A forked `multiprocessing` child ends with `os._exit`, after that module's finalizers but without `atexit`."""
-
-    def flush() -> None:  # other threads may still work under their locks, so it closes nothing
-        for broker in _broker.active.copy():
-            if broker.dialer.config.background_release and not broker.loop.inherited:
-                run_blocking(broker.flush())
-
-    def close() -> None:  # a remote daemon would keep the locks for the TTL
-        if all(thread.daemon or thread is threading.current_thread() for thread in threading.enumerate()):
-            _close_at_exit()
-
-    if (util := sys.modules.get("multiprocessing.util")) and sys.modules["multiprocessing"].parent_process():
-        util.Finalize(None, flush, exitpriority=0)
-        if sys.modules["multiprocessing"].get_start_method(allow_none=True) != "spawn":
-            util.Finalize(None, close, exitpriority=-sys.maxsize)  # last, after its own children have ended
+    """A forked `multiprocessing` child drops the exit hooks that it has inherited."""
+    _close_with_child()
 
 
 def _check_nested(claim: Claim, broker: Broker) -> None:

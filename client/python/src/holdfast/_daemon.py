@@ -22,7 +22,7 @@ _POLL_INTERVAL = 0.002
 _MAX_SOCKET_PATH = 100  # sun_path has 104 bytes on macOS, 108 on Linux
 _SOCKET = "holdfast.sock"
 
-_running: set["Daemon"] = set()
+_running: set[Daemon] = set()
 
 
 def _after_fork() -> None:

@@ -10,7 +10,6 @@ import re
 import ssl
 from collections.abc import Callable
 from pathlib import Path
-from typing import Generic, TypeVar
 from urllib.parse import unquote, unquote_to_bytes
 
 from . import _host
@@ -21,8 +20,6 @@ from ._link import Link, Route, TlsLink, connect
 from ._loop import Loop, Task
 from ._validity import clock
 from .errors import HoldfastError, InvalidArgumentError, UnavailableError
-
-T = TypeVar("T")
 
 _HOST_PORT = re.compile(r"([^\s/:]+|\[\S+\]):([0-9]{1,5})")
 _UNIX = re.compile("unix:(?://|(?!//))(/.+)")
@@ -60,7 +57,7 @@ def _host_name(name: str) -> bytes:
     return name.encode("ascii" if name.isascii() else "idna")
 
 
-class _Background(Generic[T]):
+class _Background[T]:
     """Runs a function on a thread, which keeps a slow name server or file system away from the heartbeats."""
 
     def __init__(self, loop: Loop, function: Callable[[], T]) -> None:

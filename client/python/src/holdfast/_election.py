@@ -40,7 +40,7 @@ class Observer:
         self._current: int | None = None  # the leader's token, or 0 during a vacancy
         self._last_term = self._ended_term = 0
 
-    def changes(self) -> Generator[Call | Leader | None, None, None]:
+    def changes(self) -> Generator[Call | Leader | None]:
         """Yields the changes, and between them what to wait for."""
         try:
             self._loop.post(lambda: self._loop.spawn(self._run()))

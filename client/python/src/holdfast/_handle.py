@@ -38,7 +38,7 @@ def wait_blocking(call: Call, interval: float = 1, stopped: Callable[[], bool] =
             call.time_out()
 
 
-def run_blocking(steps: Steps[T]) -> T:
+def run_blocking[T](steps: Steps[T]) -> T:
     while True:
         try:
             step = next(steps)

@@ -112,7 +112,7 @@ class Claim:
                 return
             listener()
 
-    def sharers(self) -> list["Claim"]:
+    def sharers(self) -> list[Claim]:
         """The other unreleased claims of its holds."""
         return [
             claim for hold in self.holds for claim in hold.claims.copy() if claim is not self and not claim.released

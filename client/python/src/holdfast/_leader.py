@@ -31,7 +31,7 @@ _jitter = random.SystemRandom()
 class LeaderLoop:
     """Each term is `begin`, the work, `goes_on` and `end`. `end` also follows a `begin` that was interrupted."""
 
-    def __init__(self, client: "BaseClient", election: str, value: str, work: object, options: LockOptions) -> None:
+    def __init__(self, client: BaseClient, election: str, value: str, work: object, options: LockOptions) -> None:
         check_names(options, LockOptions.__annotations__, "stop")
         if not callable(work):
             raise TypeError("work must be the function to run while this process leads")

@@ -6,16 +6,15 @@ A signal handler can raise on the first instruction of `__exit__`, before any `t
 """
 
 import functools
+import opcode
+import sys
 import weakref
 from collections.abc import Callable
-from typing import Any, Generic, TypeVar, cast
+from typing import Any, cast
 
 from . import _host
 from ._chain import current_holder
 from ._handle import Handle
-
-F = TypeVar("F", bound=Callable[..., object])
-H = TypeVar("H", bound=Handle)
 
 
 class Statement:
@@ -26,7 +25,7 @@ class Statement:
         self.exit: Callable[[], Any] = lambda: None  # a weak reference
 
     @staticmethod
-    def entering(manager: Any) -> "Statement | None":
+    def entering(manager: Any) -> Statement | None:
         """The statement that is about to call `__enter__`. There is none with `ExitStack` or a direct call."""
         statement: Statement | None = manager._statements.pop(_host.thread_id(), None)
         return statement if statement and statement.exit() else None
@@ -47,33 +46,25 @@ class Statement:
 
 class _GuardedExit:
     def __init__(self, function: Callable[..., object]) -> None:
-        self._function = self._unbound = function
+        self.__wrapped__ = function  # unittest.mock looks there for a coroutine function
 
-    def __set_name__(self, owner: object, name: str) -> None:
-        function: Callable[..., Any] = self._function
-
-        @functools.wraps(function)
-        async def coroutine(*arguments: object) -> None:
-            await function(*arguments)
-
-        if name == "__aexit__":  # unittest.mock looks for a coroutine function on the class
-            self._unbound = coroutine
-
-    def __get__(self, manager: Any, owner: object = None) -> Callable[..., object]:
-        if manager is None:
-            return self._unbound
+    def __get__(self, manager: Any, owner: type | None = None) -> Callable[..., object]:
+        # An ExitStack also looks the exit up before it enters, but may drop it on purpose, with `pop_all`.
+        caller = sys._getframe(1)
+        if manager is None or opcode.opname[caller.f_code.co_code[caller.f_lasti]] != "LOAD_SPECIAL":
+            return cast(Callable[..., object], self.__wrapped__.__get__(manager, owner))
         statement = manager._statements[_host.thread_id()] = Statement()
-        bound = functools.partial(self._function, manager, statement=statement)
+        bound = functools.partial(self.__wrapped__, manager, statement=statement)
         statement.exit = weakref.ref(bound)
         return bound
 
 
-def guarded(function: F) -> F:
+def guarded[F: Callable[..., object]](function: F) -> F:
     """Gives `__exit__` or `__aexit__` its `Statement`, as a keyword argument."""
     return cast(F, _GuardedExit(function))
 
 
-class Scope(Generic[H]):
+class Scope[H: Handle]:
     """Lets threads and tasks share, reuse and nest the object that `client.lock()` returns."""
 
     def __init__(self) -> None:

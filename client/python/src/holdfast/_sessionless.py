@@ -141,7 +141,7 @@ class _Acquire:
 class SessionlessHandle:
     _name: HoldName
 
-    def __init__(self, client: "BaseClient") -> None:
+    def __init__(self, client: "BaseClient") -> None:  # noqa: UP037, or inspect.signature would fail
         self._client = client
         self._acquiring: tuple[Broker, Job[Grant]] | None = None
         self._lease_end, self._max_hold_end = -math.inf, math.inf

@@ -64,7 +64,7 @@ def call_error(headers: dict[bytes, bytes], address: str) -> errors.HoldfastErro
     if encoded := fields.get("holdfast-error-bin"):
         try:
             return daemon_error(Error.FromString(base64.b64decode(encoded + "==")))
-        except (ValueError, DecodeError):
+        except ValueError, DecodeError:
             pass
     status, details = "", "the stream ended"
     if (code := fields.get("grpc-status", "")).isdecimal():

@@ -4,6 +4,7 @@
 import inspect
 import re
 import string
+from annotationlib import Format
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
@@ -37,12 +38,17 @@ def _parameters(template: str) -> Iterator[str]:
             yield from _parameters(specification or "")
 
 
+def _signature(function: Callable[..., object]) -> inspect.Signature:
+    """An annotation may name what is defined later, or only for a type checker."""
+    return inspect.signature(function, annotation_format=Format.FORWARDREF)
+
+
 def warn_of_fields(keys: Sequence[str], function: Callable[..., object]) -> None:
     """Braces in the key of `lock()` are literal, as in a Redis hash tag. Those around a parameter were meant otherwise."""
     for key in keys:
         try:
-            meant = "{" in key and not inspect.signature(function).parameters.keys().isdisjoint(_parameters(key))
-        except (TypeError, ValueError):
+            meant = "{" in key and not _signature(function).parameters.keys().isdisjoint(_parameters(key))
+        except TypeError, ValueError:
             continue
         if meant:
             _host.log.warning("all calls share the literal key %r; use synchronized() to build it from arguments", key)
@@ -52,7 +58,7 @@ class KeyTemplate:
     """Creating one rejects a field that the function can never have."""
 
     def __init__(self, templates: Sequence[str], function: Callable[..., object]) -> None:
-        self._templates, self._signature = templates, inspect.signature(function)
+        self._templates, self._signature = templates, _signature(function)
         parameters = self._signature.parameters
         self._rest = next((name for name, one in parameters.items() if one.kind is one.VAR_KEYWORD), "")
         for template in templates:

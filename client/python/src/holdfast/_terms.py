@@ -66,6 +66,6 @@ def _process(peer: Peer) -> ClientProcess | None:
             process.socket_device, process.socket_inode = socket.st_dev, socket.st_ino
         else:
             process.port = peer[1]
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     return process

@@ -12,6 +12,6 @@ def in_django_transaction() -> bool:
         return False
     try:
         blocks = [block for one in connections.all(initialized_only=True) for block in one.atomic_blocks]
-    except (AttributeError, TypeError):  # Django before 4.1
+    except AttributeError, TypeError:  # Django before 4.1
         return False
     return not all(getattr(block, "_from_testcase", False) for block in blocks)

@@ -6,7 +6,6 @@ import copy
 import itertools
 import math
 from collections.abc import Callable
-from typing import Generic, TypeVar
 
 from google.protobuf.message import Message
 
@@ -20,13 +19,11 @@ from ._pb.lock_pb2 import WhoAmIRequest, WhoAmIResponse
 from ._validity import clock
 from .errors import HoldfastError, UnavailableError
 
-M = TypeVar("M", bound=Message)
-
 _CALLS_PER_CONNECTION = 100
 _IDLE_TIMEOUT = 10
 
 
-class Unary(Generic[M]):
+class Unary[M: Message]:
     """One request and what is known of its attempts. `prepare` updates the request before each, and returns its wait."""
 
     def __init__(self, method: str, request: Message, kind: type[M], prepare: Callable[[], float] = lambda: 0) -> None:
@@ -63,7 +60,7 @@ class Channel:
         self._dialer, self._loop, self._is_closed = dialer, loop, is_closed
         self._slots: list[_Slot] = []
 
-    def call(self, unary: Unary[M], wait: float = 0, timeout: float = math.inf) -> Task[M]:
+    def call[M: Message](self, unary: Unary[M], wait: float = 0, timeout: float = math.inf) -> Task[M]:
         """Retries an outage for `wait` or the connect timeout. Closing the task cancels the call.
 
         `timeout` bounds each attempt, with its connecting, and doubles after each round of the addresses.
@@ -91,7 +88,7 @@ class Channel:
         """A clock that stops while the I/O thread cannot run."""
         return clock() - self._loop.stalled
 
-    def _attempt(self, unary: Unary[M], deadline: float) -> Task[M]:
+    def _attempt[M: Message](self, unary: Unary[M], deadline: float) -> Task[M]:
         while True:
             slot = next((slot for slot in self._slots if slot.has_room), None) or self._open()
             slot.users += 1
@@ -123,7 +120,7 @@ class Channel:
             for slot in self._slots:
                 slot.retired |= slot.address == failed.address
 
-    def _exchange(
+    def _exchange[M: Message](
         self,
         slot: _Slot,
         connection: Connection,

@@ -51,7 +51,7 @@ async def _wait(call: Call) -> None:
         await done.wait()
 
 
-async def _run(steps: Steps[T]) -> T:
+async def _run[T](steps: Steps[T]) -> T:
     while True:
         try:
             step = next(steps)
@@ -130,6 +130,7 @@ class Lock(Handle):
             raise
 
     @guarded
+    @inspect.markcoroutinefunction
     def __aexit__(
         self, kind: object, error: BaseException | None, traceback: object, statement: Statement | None = None
     ) -> Coroutine[Any, Any, None]:
@@ -196,6 +197,7 @@ class LockScope(Scope[Lock]):
             raise
 
     @guarded
+    @inspect.markcoroutinefunction
     def __aexit__(
         self, kind: object, error: BaseException | None, traceback: object, statement: Statement | None = None
     ) -> Coroutine[Any, Any, None]:
@@ -216,7 +218,7 @@ class LockScope(Scope[Lock]):
 class Semaphore(LockScope):
     """Each acquire, `async with` block or call of a decorated function takes one permit, whichever task makes it."""
 
-    def __init__(self, client: "Client", key: str, permits: int, wait: Seconds | None, options: LockOptions) -> None:
+    def __init__(self, client: Client, key: str, permits: int, wait: Seconds | None, options: LockOptions) -> None:
         super().__init__(self.acquire)
         self._client, self._key, self._wait = client, key, wait
         self._options = semaphore_options(permits, options)
@@ -299,7 +301,7 @@ class Client(BaseClient):
             pass
         return ended.result()
 
-    async def observe(self, election: str) -> AsyncGenerator[Leader | None, None]:
+    async def observe(self, election: str) -> AsyncGenerator[Leader | None]:
         """Yields the current leader, or None, and then each change. It can miss terms during an outage."""
         with contextlib.closing(Observer(self._broker(), check_keys([election])[0]).changes()) as changes:
             for change in changes:

@@ -19,7 +19,7 @@ class LossReason(enum.Enum):
     OTHER_STORE = 9
 
     @classmethod
-    def _missing_(cls, value: object) -> "LossReason":
+    def _missing_(cls, value: object) -> LossReason:
         return cls.UNSPECIFIED
 
 

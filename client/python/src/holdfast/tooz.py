@@ -35,7 +35,7 @@ def _settings(options: dict[str, Any]) -> dict[str, Any]:
         elif name in _OPTIONS:
             try:
                 settings[name] = check_seconds(name, float(value)) if name in _DURATIONS else value
-            except (TypeError, ValueError):
+            except TypeError, ValueError:
                 raise tooz.ToozError(f"{name} must be a non-negative number of seconds, not {value!r}") from None
         elif meant := near_miss(name, _OPTIONS):
             raise tooz.ToozError(f"unknown option {name!r}; did you mean {meant!r}?")
@@ -78,7 +78,7 @@ class HoldfastLock(locking.Lock):
     def release(self) -> bool:
         try:
             self._held.pop(0).release()  # the oldest: a holder that lost the lock must not release its successor's
-        except (IndexError, LockLostError):
+        except IndexError, LockLostError:
             return False
         except HoldfastError as error:
             raise _translate(error) from error
