@@ -10,8 +10,8 @@ SHELL := bash
 export PATH := $(CURDIR)/.deps/bin:$(PATH)
 # ctest's slots: see tests/schedule.txt.
 export JOBS := $(shell echo $$((7 * $$(nproc))))
-PYTEST := /usr/bin/python3 -B -m pytest
-PYTHON := PYTHONPATH=tests:build/python /usr/bin/python3 -B
+PYTEST := scripts/python -B -m pytest
+PYTHON := PYTHONPATH=tests:build/python scripts/python -B
 SEEDS ?= 10000
 LIBRARY_SEEDS ?= 30
 FAILOVERS ?= 50
@@ -77,7 +77,7 @@ format: ## format the C++ sources and the contract
 	@scripts/lint --fix
 
 docs: build ## regenerate the configuration and CLI references
-	@scripts/generate_reference.py
+	@$(PYTHON) scripts/generate_reference.py
 
 ##@ Longer tests
 .PHONY: test-production test-hosts test-upgrade test-versions check-sanitizers test-sanitizers test-threads test-openapi test-grpc-examples test-console test-monitoring test-kubernetes soak
@@ -154,7 +154,7 @@ sim: ## the simulator, over SEEDS random schedules
 
 model: ## check the model of failover, with and without each of its rules
 	@scripts/install-deps model
-	@tests/model/check
+	@$(PYTHON) tests/model/check
 
 torture: ## break real stores and daemons, and check that no key has two holders
 	@scripts/install-deps build test
@@ -164,7 +164,7 @@ torture: ## break real stores and daemons, and check that no key has two holders
 	@tests/torture/search/run etcd zookeeper postgres postgres-sync pgbouncer --seeds=1-$$(($(SEQUENCES) / 6 + 1))
 	@$(PYTHON) tests/torture/mixed.py
 	@$(PYTHON) tests/torture/bursts.py
-	@/usr/bin/python3 tests/torture/torture.py --failovers='$(FAILOVERS)' --replication=async --replication=acked:1 --replication=acked:2 --partitions=5 --leader-deaths=10
+	@$(PYTHON) tests/torture/torture.py --failovers='$(FAILOVERS)' --replication=async --replication=acked:1 --replication=acked:2 --partitions=5 --leader-deaths=10
 
 search-clients: build ## all client libraries under random faults, with LIBRARY_SEEDS=30 or 7-9
 	@scripts/install-deps test
@@ -173,7 +173,7 @@ search-clients: build ## all client libraries under random faults, with LIBRARY_
 mutation: ## plant small faults one at a time; the tests must catch each
 	@scripts/install-deps build test
 	@scripts/build-hiredis
-	@/usr/bin/python3 -B tests/mutation/run.py
+	@$(PYTHON) tests/mutation/run.py
 
 fuzz: ## fuzz each parser, or only TARGETS="policy config", for SECONDS
 	@scripts/fuzz '$(SECONDS)' $(TARGETS)
@@ -189,10 +189,10 @@ bench: ## the benchmarks
 	@build/bin/bench/speed_bench --json build/speed.json $(if $(COMPARE),--compare='$(COMPARE)')
 	@for program in build/bin/bench/{scripts,stall,http,instructions,engine_instructions}_bench; do $$program; done
 	@$(PYTHON) tests/bench/tenants/isolation.py
-	@/usr/bin/python3 tests/bench/peers/consensus.py
-	@/usr/bin/python3 tests/bench/peers/compare.py
-	@/usr/bin/python3 -B tests/bench/postgres/compare.py
-	@/usr/bin/python3 tests/bench/peers/libraries.py
+	@$(PYTHON) tests/bench/peers/consensus.py
+	@$(PYTHON) tests/bench/peers/compare.py
+	@$(PYTHON) tests/bench/postgres/compare.py
+	@$(PYTHON) tests/bench/peers/libraries.py
 	@$(PYTHON) tests/bench/peers/headline.py
 	@$(PYTHON) tests/bench/peers/busy_key.py
 	@$(PYTHON) tests/bench/peers/sidecars.py
@@ -201,13 +201,13 @@ bench: ## the benchmarks
 bench-instructions: ## whether a hot path costs more instructions than it did
 	@scripts/install-deps build test bench
 	@scripts/build dev bench_programs
-	@/usr/bin/python3 tests/bench/instructions.py
+	@$(PYTHON) tests/bench/instructions.py
 
 bench-profile: ## where the time goes under each load; as root
 	@scripts/install-deps build test perf
 	@scripts/build dev bench_programs
 	@scripts/build-dist tree
-	@HOLDFAST_BIN=build-dist/tree/bin /usr/bin/python3 tests/bench/profile/where.py
+	@HOLDFAST_BIN=build-dist/tree/bin $(PYTHON) tests/bench/profile/where.py
 
 ##@ Other platforms
 .PHONY: test-arm64 test-clang test-windows check-macos check-build

@@ -116,7 +116,6 @@ if(HOLDFAST_TESTS)
     message(STATUS "Left out: the tests (need GoogleTest, every store, --admin and --http)")
     set(HOLDFAST_TESTS OFF)
   endif()
-  # The system's Python has Debian's grpc module; another one earlier in PATH may not.
-  find_program(HOLDFAST_PYTHON python3 PATHS /usr/bin NO_DEFAULT_PATH)
-  find_program(HOLDFAST_PYTHON python3)
+  # Only tests run it, so a build needs no Python.
+  set(HOLDFAST_PYTHON ${PROJECT_SOURCE_DIR}/scripts/python)
 endif()

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """ecosystems.py LANGUAGE...: prints `LANGUAGE: REASON` for each whose registry or toolchain is unavailable here.
 
@@ -22,6 +22,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[1]
 TIMEOUT_SECONDS = 60
 CANNOT_INSTALL = 69  # from install-deps: no root, or not Debian
+JAVA_TOOLS = {"javac": "25", "mvn": "3.10"}  # the oldest versions that build the library
 POM = """<project><modelVersion>4.0.0</modelVersion><artifactId>probe</artifactId><packaging>pom</packaging>
 <parent><groupId>org.apache</groupId><artifactId>apache</artifactId><version>33</version><relativePath/></parent></project>"""
 
@@ -29,23 +30,40 @@ POM = """<project><modelVersion>4.0.0</modelVersion><artifactId>probe</artifactI
 @dataclass(frozen=True)
 class Ecosystem:
     registry: str
-    missing_tools: Callable[[], list[str]]
+    toolchain: Callable[[], str | None]  # installs it if it can, and returns why it is unavailable, if it is
     download: Callable[[Path], list[str]]  # the command, given an empty folder to run in
     refusals: tuple[str, ...]  # patterns of a failed download, the most informative first; group 1 is the cause
 
 
-def pip_wheel() -> Path | None:
-    """The pip that Debian puts into a virtual environment."""
-    return max(Path("/usr/share/python-wheels").glob("pip-*.whl"), default=None)
+def install_go() -> str | None:
+    if not shutil.which("go"):
+        status = subprocess.call([ROOT / "scripts/install-deps", "go"], stdin=subprocess.DEVNULL, stdout=sys.stderr)
+        if status not in (0, CANNOT_INSTALL):
+            sys.exit("ecosystems: installing the toolchain for go failed")
+    return None if shutil.which("go") else "go cannot be found or installed"
 
 
-def not_on_path(*programs: str) -> list[str]:
-    return [program for program in programs if not shutil.which(program)]
+def numbers(version: str) -> list[int]:
+    return [int(number) for number in version.split(".")]
+
+
+def check_java() -> str | None:
+    """Installs nothing, because Debian's JDK and Maven are too old."""
+    if missing := [program for program in JAVA_TOOLS if not shutil.which(program)]:
+        return f"{' and '.join(missing)} cannot be found; install JDK {JAVA_TOOLS['javac']} and Maven {JAVA_TOOLS['mvn']}"
+    for program, oldest in JAVA_TOOLS.items():
+        output = subprocess.run([program, "-version"], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                                text=True, errors="replace", check=False).stdout
+        if not (found := re.search(r"(?:javac|Apache Maven) (\d+(?:\.\d+)*)", output)):
+            sys.exit(f"{output}ecosystems: {program} does not report its version")
+        if numbers(found[1]) < numbers(oldest):
+            return f"{program} is version {found[1]}, but the library needs {oldest} or later"
+    return None
 
 
 def pip_download(folder: Path) -> list[str]:
     # A folder of local wheels must not answer for the registry.
-    return ["env", f"PIP_FIND_LINKS={folder}", "/usr/bin/python3", f"{pip_wheel()}/pip", "download", "--no-deps", "--no-input",
+    return ["env", f"PIP_FIND_LINKS={folder}", sys.executable, "-m", "pip", "download", "--no-deps", "--no-input",
             "--no-cache-dir", "--disable-pip-version-check", "--retries=2", "six==1.16.0"]
 
 
@@ -59,23 +77,12 @@ def maven_download(folder: Path) -> list[str]:
 
 
 ECOSYSTEMS = {
-    "python": Ecosystem("PyPI", lambda: [] if pip_wheel() else ["python3-venv"], pip_download,
+    "python": Ecosystem("PyPI", lambda: None, pip_download,
                         (r"\[Errno -?\d+\] ([\w ]+)", "ERROR: (No matching distribution.*)", r"ERROR: (.*(?:HTTP|Connection).*)")),
-    "go": Ecosystem("the Go module proxy", lambda: not_on_path("go"), go_download, (r"uuid@v1\.6\.0: (?:.*: )?(.+)",)),
-    "java": Ecosystem("Maven Central", lambda: not_on_path("javac", "mvn"), maven_download,
+    "go": Ecosystem("the Go module proxy", install_go, go_download, (r"uuid@v1\.6\.0: (?:.*: )?(.+)",)),
+    "java": Ecosystem("Maven Central", check_java, maven_download,
                       (r"Non-resolvable parent POM.*: (.+?) and 'parent\.relativePath'", "(Non-resolvable parent POM)")),
 }
-
-
-def install_toolchain(language: str) -> str | None:
-    """Returns why the toolchain is still missing, if it is."""
-    missing_tools = ECOSYSTEMS[language].missing_tools
-    if missing_tools():
-        status = subprocess.call([ROOT / "scripts/install-deps", language], stdin=subprocess.DEVNULL, stdout=sys.stderr)
-        if status not in (0, CANNOT_INSTALL):
-            sys.exit(f"ecosystems: installing the toolchain for {language} failed")
-    missing = missing_tools()
-    return f"{' and '.join(missing)} cannot be found or installed" if missing else None
 
 
 def install_dotnet() -> str | None:
@@ -120,7 +127,7 @@ def main(languages: list[str]) -> None:
     if "dotnet" in languages and "dotnet" not in mandatory and (reason := install_dotnet()):
         print(f"dotnet: {reason}")
     optional = [language for language in languages if language in ECOSYSTEMS and language not in mandatory]
-    missing = {language: install_toolchain(language) for language in optional}  # one apt at a time
+    missing = {language: ECOSYSTEMS[language].toolchain() for language in optional}
     with ThreadPoolExecutor() as pool:
         reasons = list(pool.map(lambda language: missing[language] or probe_registry(language), optional))
     for language, reason in zip(optional, reasons, strict=True):

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Writes man pages and completion scripts for the programs in HOLDFAST_BIN, as they lie below /usr/share."""
 

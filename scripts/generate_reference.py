@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Writes docs/configuration.md and docs/cli.md from the help of the programs in HOLDFAST_BIN."""
 

@@ -2,26 +2,12 @@
 """The fixtures of every Python suite. Some suites run without gRPC and the stores' clients, so this imports neither."""
 
 import contextlib
-import os
-import sys
 import tempfile
 import threading
 
 import pytest
 
 pytest_plugins = ["framework.failure_report"]
-
-_DEBIAN_PYTHON = "/usr/bin/python3"
-
-
-def pytest_addoption(pluginmanager):
-    """Restarts under Debian's Python, which has the tests' packages, if another pytest came first on PATH.
-
-    This is the only hook that runs before a suite's conftest.py imports them. A virtual environment is left alone.
-    """
-    if sys.prefix == sys.base_prefix != "/usr" and os.path.exists(_DEBIAN_PYTHON):
-        pluginmanager.get_plugin("capturemanager").stop_global_capturing()
-        os.execv(_DEBIAN_PYTHON, [_DEBIAN_PYTHON, "-m", "pytest", *sys.argv[1:]])
 
 
 def pytest_sessionstart():

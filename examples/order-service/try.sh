@@ -7,7 +7,7 @@ set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../.." && pwd)
 holdfastd=${HOLDFASTD:-$root/build/bin/holdfastd}
-python=${PYTHON:-/usr/bin/python3}
+python=${PYTHON:-$root/scripts/python}
 
 folder=$(mktemp -d)
 daemon=

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """Compares what the hot paths cost, in machine instructions, with what they cost when instructions.txt was written.
 

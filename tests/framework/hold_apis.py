@@ -54,7 +54,7 @@ class GrpcHold:
         self.valid_until = self.sent = boot_now()
         self._responses = lock_pb2_grpc.LockServiceStub(self._channel).Hold(request, metadata=_metadata(headers), timeout=3 * TIMEOUT)
 
-    def wait(self) -> "GrpcHold":
+    def wait(self) -> GrpcHold:
         try:
             self.body = self._translate(next(self._responses))
         except grpc.RpcError as error:

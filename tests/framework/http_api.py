@@ -44,7 +44,7 @@ class Call:
         self.valid_until = self.sent = boot_now()
         connection.sendall(request)
 
-    def wait(self) -> "Call":
+    def wait(self) -> Call:
         self.response.begin()
         (operation,) = _STRICT["paths"].get(self._path, _STRICT["paths"]["/v1/lock"]).values()
         described = operation["responses"].get(str(self.response.status), operation["responses"]["default"])
@@ -87,7 +87,7 @@ class Api:
         self.daemon, self._stack, self._tls = daemon, stack, tls
 
     @classmethod
-    def start(cls, stack: contextlib.ExitStack, store: str, *options: str, **settings: Any) -> "Api":
+    def start(cls, stack: contextlib.ExitStack, store: str, *options: str, **settings: Any) -> Api:
         return cls(stack, stack.enter_context(Daemon(store, "--no-grace", HTTP, *options, **settings)))
 
     @property

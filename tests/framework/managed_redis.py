@@ -3,8 +3,7 @@
 import re
 from functools import partial
 
-import redis
-
+from framework.redis_client import redis_client
 from framework.relay import Relay
 
 # Start the servers with these. Replacements are whole commands or keep their length, so the proxy need not parse the protocol.
@@ -27,7 +26,7 @@ class ManagedRedis(Relay):
 
     def give_run_id_to(self, other):
         """The server at that socket appears with the present one's run id, as when the id is the database's."""
-        own, others = (re.search(rb"run_id:\w+", redis.Redis(unix_socket_path=path).execute_command("OFNI", "server"))[0]
+        own, others = (re.search(rb"run_id:\w+", redis_client(unix_socket_path=path).execute_command("OFNI", "server"))[0]
                        for path in (self._target, other))
         self._replies[others] = own
 

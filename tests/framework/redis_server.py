@@ -7,6 +7,7 @@ import redis
 
 from framework.ports import free_ports
 from framework.process import Program
+from framework.redis_client import redis_client
 from framework.waiting import TIMEOUT, until
 
 
@@ -88,7 +89,7 @@ class RedisServer(_Redis):
         self.socket = f"{folder}/redis.sock"
         self.url = f"redis+unix://{self.socket}"
         super().__init__(folder, ("--port", 0, "--unixsocket", self.socket, "--enable-debug-command", "local", *options),
-                         redis.Redis(unix_socket_path=self.socket, socket_timeout=timeout), config)
+                         redis_client(unix_socket_path=self.socket, socket_timeout=timeout), config)
         self.start()
 
 
@@ -99,7 +100,7 @@ class RedisNode(_Redis):
         (self.port,) = free_ports(1)
         self.url = f"redis://127.0.0.1:{self.port}"
         super().__init__(f"{folder}/{self.port}", ("--port", self.port, *options),
-                         redis.Redis("127.0.0.1", self.port, socket_timeout=10, **client_options), config)
+                         redis_client(self.port, socket_timeout=10, **client_options), config)
 
 
 def evict_volatile_keys(client):

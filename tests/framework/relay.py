@@ -175,7 +175,7 @@ class Relay:
                 readable.unregister(source)
 
 
-def _is_readable(readable: "select.poll", within: float) -> bool:
+def _is_readable(readable: select.poll, within: float) -> bool:
     """May return early. poll() counts whole milliseconds, which would double a short delay."""
     if readable.poll(int(1000 * within)):
         return True

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The boot clock, and waits for a condition that nobody announces: polls that end at a deadline."""
 
+import ctypes
 import os
 import select
 import threading
@@ -57,10 +58,18 @@ def readable(files, within):
     return len(poll.poll(1000 * within))
 
 
+def _pidfd_open(pid):
+    """conda-forge's Python has no os.pidfd_open. The call has the same number on every architecture."""
+    fd = ctypes.CDLL(None, use_errno=True).syscall(434, pid, 0)
+    if fd < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return fd
+
+
 def process_ends(pid, within):
     """Waits for a process that need not be a child of ours; returns whether it ended in time."""
     try:
-        fd = os.pidfd_open(pid)
+        fd = _pidfd_open(pid)
     except ProcessLookupError:
         return True
     try:

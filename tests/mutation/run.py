@@ -57,7 +57,7 @@ def overlap_in(arguments):
     """Builds the daemon and runs the failover search. Returns the sequences with two holders, or None."""
     build("holdfastd", "holdfast_python_stubs")
     for _ in range(SEARCH_ATTEMPTS):
-        _, output = run_test(["/usr/bin/python3", "-B", COPY / "tests/torture/search/run", *arguments, "--no-shrink"])
+        _, output = run_test([sys.executable, "-B", COPY / "tests/torture/search/main.py", *arguments, "--no-shrink"])
         if not re.search(r"^\d+ passed", output, re.MULTILINE):
             sys.exit(output)
         if found := re.findall(r"^(\S+ \d+): FAILED \([^)]*(?:overlap|permits)", output, re.MULTILINE):
@@ -76,7 +76,7 @@ def seeded_overlap_in(suite: tuple[str, str]) -> str | None:
 def e2e_failure_of(tests: str) -> str | None:
     build("holdfastd", "holdfast", "holdfast_python_stubs")
     code, output = run_test(["env", f"HOLDFAST_BIN={COPY}/build/bin",
-                             "/usr/bin/python3", "-B", "-m", "pytest", "-qx", f"tests/e2e/{tests}"])
+                             sys.executable, "-B", "-m", "pytest", "-qx", f"tests/e2e/{tests}"])
     if code == 0:
         return None
     failed = re.search(r"^FAILED \S+?::(\S+)", output, re.MULTILINE)

@@ -19,6 +19,8 @@ import holdfast
 import psycopg2
 import redis
 import redis.sentinel
+from redis.backoff import NoBackoff
+from redis.retry import Retry
 
 ORDERS = 5
 JOBS = 5
@@ -75,7 +77,9 @@ class RedisLeases:
     """redis-py's lock. `call` raises ConnectionError if the outcome is unknown."""
 
     def __init__(self, finder: type[redis.sentinel.Sentinel], name: str, *ports: str) -> None:
-        sentinels = finder([("127.0.0.1", int(port)) for port in ports], socket_timeout=1)
+        # With redis-py's ten retries, a dead server would delay the question to the next one.
+        sentinels = finder([("127.0.0.1", int(port)) for port in ports], socket_timeout=1,
+                           sentinel_kwargs={"socket_timeout": 1, "retry": Retry(NoBackoff(), 0)})
         self._primary = sentinels.master_for(name)
 
     def call(self, verb: str, key: str, owner: str) -> bool:

@@ -43,7 +43,7 @@ class Orders:
         return cls.in_each_zone(stack, zones, *words)
 
     @classmethod
-    def in_each_zone(cls, stack: ExitStack, zones: Zones, *words: object) -> "Orders":
+    def in_each_zone(cls, stack: ExitStack, zones: Zones, *words: object) -> Orders:
         """`words` are the service's arguments."""
         return cls(stack, [(words, zones.link(zone, distance).env) for zone, distance in enumerate(DISTANCES)])
 

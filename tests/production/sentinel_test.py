@@ -2,10 +2,10 @@
 """Sentinel with its default timers: an order service beside the same service on redis-py's lock, and a primary that outlives its failover."""
 
 import pytest
-import redis
 
 from framework.daemon import Daemon
 from framework.raw_session import RawSession
+from framework.redis_client import redis_client
 from framework.sentinel_group import NAME
 from framework.unary_client import UnaryClient
 from framework.waiting import TIMEOUT, boot_now, boot_to, stays, until
@@ -109,7 +109,7 @@ def test_a_daemon_of_the_replaced_primary_grants_only_once_the_successors_roster
     until(lambda: inside.is_granted("free"), MAX_LEASE + TIMEOUT, "it grants on the successor")
     inside.acquire("orphan", lease=MAX_LEASE)
     stray.kill()
-    with redis.Redis("127.0.0.1", store.leader()) as successor:
+    with redis_client(store.leader()) as successor:
         assert successor.exists("holdfast:default:orphan")
         successor.flushall()
     stays(lambda: not outside.is_granted("orphan"), 2 * RENEWAL, "the grace period waits for the killed daemon")
@@ -120,15 +120,15 @@ def test_no_lock_is_lost_while_only_these_are_down(down, stack, zones, start_sto
     store = start_store("sentinel")
     address = start_daemon(store, zones.link(1, 0.001))
     holds = [stack.enter_context(RawSession(address, ttl=lease, lease=lease)).acquire(f"job-{lease}") for lease in (30, MAX_LEASE)]
-    with redis.Redis("127.0.0.1", store.sentinels[0]) as sentinel:
+    with redis_client(store.sentinels[0]) as sentinel:
         replicas = [replica["port"] for replica in sentinel.sentinel_slaves(NAME)]
         primary = sentinel.sentinel_master(NAME)["port"]
     assert len(replicas) == 2
 
     for port in store.sentinels if down == "sentinels" else replicas:
-        with redis.Redis("127.0.0.1", port) as server:
+        with redis_client(port) as server:
             server.shutdown()
-    with redis.Redis("127.0.0.1", primary) as server:
+    with redis_client(primary) as server:
         assert server.client_kill_filter(_type="normal") > 0
     stays(lambda: all(hold.is_valid() for hold in holds), MAX_LEASE + 3 * RENEWAL, "the locks are held")
 

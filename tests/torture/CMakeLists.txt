@@ -11,7 +11,7 @@ holdfast_test_properties(bursts EXTENDED LABEL torture ENVIRONMENT PYTHONPATH=${
 
 # holdfast_sequence(NAME TOPOLOGY SEED STEPS [EXTENDED]): a sequence of tests/torture/search.
 function(holdfast_sequence name topology seed steps)
-  add_test(NAME sequence_${name} COMMAND ${HOLDFAST_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/search/run ${topology} --seeds=${seed}
+  add_test(NAME sequence_${name} COMMAND ${HOLDFAST_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/search/main.py ${topology} --seeds=${seed}
     --steps=${steps} --no-shrink --logs=${CMAKE_CURRENT_BINARY_DIR}/logs)
   holdfast_test_properties(sequence_${name} ${ARGN} LABEL torture)
   # Leases are short, so a starved process would look like a false loss.

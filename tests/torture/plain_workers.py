@@ -10,6 +10,7 @@ import uuid
 
 import redis
 import redis.sentinel
+from framework.redis_client import PLAIN
 from framework.sentinel_group import NAME
 from framework.waiting import boot_now
 
@@ -30,7 +31,8 @@ class PlainWorkers:
     """For each key two that want it; as framework.workers.Workers otherwise."""
 
     def __init__(self, sentinels, keys, lease, work, rest, witness):
-        self._finder = redis.sentinel.Sentinel([("127.0.0.1", port) for port in sentinels], socket_timeout=1)
+        self._finder = redis.sentinel.Sentinel([("127.0.0.1", port) for port in sentinels], socket_timeout=1,
+                                               sentinel_kwargs={"socket_timeout": 1, **PLAIN})
         self._lease, self._work, self._rest, self.witness = lease, work, rest, witness
         self._stop = threading.Event()
         self.granted_at = []

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """Breaks a Redis behind Sentinel, a ZooKeeper or an etcd again and again, and counts keys that two hold at once: with Holdfast, and
 on Redis with the plain lock that most programs have, under the same faults.

@@ -10,17 +10,21 @@ import functools
 import http.server
 import os
 import pathlib
+import runpy
 import shutil
 import socket
 import subprocess
+import sys
 import threading
 import zipfile
 
 import pytest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-HAS_PIP = any(pathlib.Path("/usr/share/python-wheels").glob("pip-*.whl"))
-INSTALLED = {"python": HAS_PIP, "go": shutil.which("go"), "java": shutil.which("mvn") and shutil.which("javac")}
+JAVA_PROBLEM = runpy.run_path(ROOT / "scripts/ecosystems.py")["check_java"]()
+INSTALLED = {"python": True, "go": shutil.which("go"), "java": not JAVA_PROBLEM}
+PYTHON_LINTERS = "scripts/lint_scripts.py python"
+ECOSYSTEMS = (sys.executable, "scripts/ecosystems.py")
 each_installed = pytest.mark.parametrize("language", [
     pytest.param(language, marks=pytest.mark.skipif(not found, reason="its toolchain is not installed"))
     for language, found in INSTALLED.items()
@@ -38,8 +42,9 @@ class Tree:
         for script in (".ci/run", "scripts/lint", "scripts/lint_scripts.py", "scripts/ecosystems.py", "tests/clients/run"):
             (root / script).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(ROOT / script, root / script)
-        for stub in ("install-deps", "build-hiredis", "build", "tidy", "python"):
+        for stub in ("install-deps", "build-hiredis", "build", "tidy"):
             self.stub(f"scripts/{stub}")
+        self.stub("scripts/python", f'[ "$*" = "{PYTHON_LINTERS}" ] && echo ruff >>{root}/ran || exec "{sys.executable}" "$@"')
         for stub in ("bin/shellcheck", "bin/luacheck", "bin/phpcs", "bin/rubocop", "bin/protoc", "bin/cmake", "bin/git",
                      ".deps/buf/node_modules/.bin/buf", "tests/console/task"):
             self.stub(stub)
@@ -118,11 +123,12 @@ def test_ci_passes_without_the_registries_and_ends_with_what_it_skipped(tree):
         "tests of go", "tests of java", "tests of python",
         "ruff and mypy on scripts and tests", "linters of go", "linters of java", "linters of python",
     ]
+    missing = {"go": "cannot be found or installed", "java": JAVA_PROBLEM}
     for line, language, registry in zip(lines[-3:], ("go", "java", "python"), ("the Go module proxy", "Maven Central", "PyPI"), strict=True):
-        assert (f"{registry} cannot be reached" if INSTALLED[language] else "cannot be found or installed") in line
+        assert (f"{registry} cannot be reached" if INSTALLED[language] else missing[language]) in line
     assert [line for line in tree.ran if line.startswith("bin/make")] == ["bin/make build", "bin/make test", "bin/make test-extended"]
     assert {"bin/shellcheck --external-sources", "tests/clients/node/task lint", "tests/console/task lint", "suite node"} <= set(tree.ran)
-    assert not [line for line in tree.ran if line.startswith(("scripts/python", *(f"tests/clients/{name}/" for name in INSTALLED)))]
+    assert not [line for line in tree.ran if line.startswith(("ruff", *(f"tests/clients/{name}/" for name in INSTALLED)))]
 
 
 @each_installed
@@ -131,9 +137,9 @@ def test_a_registry_is_reachable_once_it_delivers(tree, language):
     publish(folder)
     with serving(folder / "missing") as refusing, serving(folder) as delivering:
         tree.use(delivering)
-        assert tree.run("scripts/ecosystems.py", language) == (0, [])
+        assert tree.run(*ECOSYSTEMS, language) == (0, [])
         tree.use(refusing)
-        status, lines = tree.run("scripts/ecosystems.py", language, PIP_FIND_LINKS=str(folder / "six"))
+        status, lines = tree.run(*ECOSYSTEMS, language, PIP_FIND_LINKS=str(folder / "six"))
         assert status == 0 and "cannot be reached" in lines[0], lines
 
 
@@ -167,23 +173,35 @@ def test_any_other_failure_stays_a_failure(tree, broken):
     ("true", 0, False), ("exit 69", 0, True), ("echo Download error >&2; exit 1", 0, True), ("echo no such version >&2; exit 1", 1, False)])
 def test_dotnet_is_skipped_only_if_no_sdk_can_be_downloaded(tree, script, status, skipped):
     tree.stub("scripts/dotnet", script)
-    found, lines = tree.run("scripts/ecosystems.py", "dotnet")
+    found, lines = tree.run(*ECOSYSTEMS, "dotnet")
     assert (found, any(line.startswith("dotnet: ") for line in lines)) == (status, skipped)
 
 
 def test_a_missing_toolchain_is_a_skip_unless_its_installation_fails(tree):
     tree.stub("scripts/install-deps", "exit 69")
-    assert tree.run("scripts/ecosystems.py", "go", "java", PATH="/missing") == (
-        0, ["go: go cannot be found or installed", "java: javac and mvn cannot be found or installed"])
-    assert tree.ran == ["scripts/install-deps go", "scripts/install-deps java"]
+    assert tree.run(*ECOSYSTEMS, "go", "java", PATH="/missing") == (
+        0, ["go: go cannot be found or installed", "java: javac and mvn cannot be found; install JDK 25 and Maven 3.10"])
+    assert tree.ran == ["scripts/install-deps go"]
     tree.stub("scripts/install-deps", "exit 100")
-    assert tree.run("scripts/ecosystems.py", "go", PATH="/missing")[0] == 1
+    assert tree.run(*ECOSYSTEMS, "go", PATH="/missing")[0] == 1
+
+
+@pytest.mark.parametrize(("javac", "maven", "reasons"), [
+    ("25", "3.10.0", []),
+    ("26-ea", "4.0.0-rc-5", []),
+    ("21.0.9", "3.10.0", ["java: javac is version 21.0.9, but the library needs 25 or later"]),
+    ("25.0.1", "3.9.9", ["java: mvn is version 3.9.9, but the library needs 3.10 or later"]),
+])
+def test_java_is_skipped_if_its_tools_are_too_old(tree, javac, maven, reasons):
+    tree.stub("bin/javac", f"echo javac {javac}")
+    tree.stub("bin/mvn", f"echo Apache Maven {maven}")
+    assert tree.run(*ECOSYSTEMS, "java") == (0, reasons)
 
 
 def test_a_silent_registry_is_unreachable(tree):
     tree.go_is("sleep 600")
     program = "import ecosystems; ecosystems.TIMEOUT_SECONDS = 0.1; ecosystems.main(['go'])"
-    assert tree.run("/usr/bin/python3", "-c", program, PYTHONPATH="scripts") == (
+    assert tree.run(sys.executable, "-c", program, PYTHONPATH="scripts") == (
         0, ["go: the Go module proxy cannot be reached (no response in 0.1 s)"])
 
 

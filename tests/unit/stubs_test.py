@@ -8,6 +8,7 @@ import ast
 import pathlib
 import re
 import subprocess
+import sys
 
 import pytest
 from google.protobuf.descriptor_pb2 import FileDescriptorProto, FileDescriptorSet
@@ -71,6 +72,6 @@ def test_go_services(stem, contract):
 
 
 def test_dotnet_messages():
-    generated = subprocess.check_output([DOTNET / "generate.py"], encoding="utf-8")
+    generated = subprocess.check_output([sys.executable, DOTNET / "generate.py"], encoding="utf-8")
     checked_in = (DOTNET / "Holdfast/Wire/Messages.g.cs").read_text(encoding="utf-8")
     assert checked_in.splitlines() == generated.splitlines(), STALE.format("dotnet")

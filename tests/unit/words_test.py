@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """Reads what the scripts and the daemon say to each other, for what the compiler cannot refuse.
 

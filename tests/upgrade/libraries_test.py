@@ -4,6 +4,7 @@ import os
 import pathlib
 import shutil
 import subprocess
+import sys
 
 import pytest
 
@@ -31,6 +32,10 @@ each_language = pytest.mark.parametrize("language", [language for language in LA
 
 def extract_release(tree, *paths):
     subprocess.run(["tar", "-x", "--touch", "-C", tree], input=git("archive", RELEASE, "--", *paths), check=True)
+    # A released suite may expect its packages in Debian's Python.
+    for path in (tree / "tests/clients").rglob("*"):
+        if path.is_file() and b"/usr/bin/python3" in (content := path.read_bytes()):
+            path.write_bytes(content.replace(b"/usr/bin/python3", os.fsencode(sys.executable)))
 
 
 def run_suite(tree, language, programs, selection, processes=4):

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """The Python clients that compare.py measures: clients.py KIND ADDRESS [MILLISECONDS BETWEEN TWO ATTEMPTS]. README.md says what a line asks
 for and what is answered."""
@@ -153,7 +152,7 @@ def main():
     kind, address, *pause = sys.argv[1:]
     options = [int(milliseconds) / 1000 for milliseconds in pause]
     kinds = {"holdfast": Library, "redis-py": RedisPy, "loop": Loop}
-    if kind not in kinds:  # these need Debian's packages and the generated stubs
+    if kind not in kinds:  # these need the generated stubs
         from locks import EtcdLock, Kazoo, etcd_messages
         kinds = {"kazoo": Kazoo, "etcd": EtcdLock}
     if kind == "etcd":

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """Holdfast on Redis beside the locks that people use there, beside loops that poll, and beside those of etcd and ZooKeeper, each with its
 own client library. All take turns in each round; the table has medians, and ratios are medians of the rounds' ratios. Exit code 0 whatever
@@ -27,7 +26,7 @@ from framework.zookeeper_group import ZooKeeperGroup
 # Name, server, what makes its command line. Where it says 1 ms, that is all that differs: how often it asks for a lock that is taken.
 PEERS = [
     ("Holdfast", "holdfast", programs.holdfast),
-    ("Holdfast for Python", "holdfast", programs.python_library),
+    ("Holdfast for Python", "holdfast", lambda: programs.python("holdfast")),
     ("redis-py", "redis", lambda: programs.python("redis-py")),
     ("redis-py, 1 ms", "redis", lambda: programs.python("redis-py", "1")),
     ("a loop, 50 ms", "redis", lambda: programs.python("loop", "50")),

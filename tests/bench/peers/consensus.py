@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """Holdfast on ZooKeeper and on etcd beside the locks of kazoo and of etcd itself: how long a key is nobody's between two clients, and
 how many locks are taken and given back in a second. Medians of rounds that take turns. Exit code 0 whatever the figures are."""

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """distant.py PORT SECONDS: relays connections to that port on loopback and delays its replies. Prints its own port, and ends with its input."""
 

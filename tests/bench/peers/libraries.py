@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """What each library costs its caller, divided by what the same language's peer does: the median of the rounds' ratios, with the median
 figures in parentheses. A second line has each process's CPU time for a pair. Exit code 0 whatever the figures are."""
@@ -14,8 +13,6 @@ import sys
 import tempfile
 import time
 
-import redis
-
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2]))
 
 import programs
@@ -23,6 +20,7 @@ from compare import LIBRARIES, PEERS, Peer
 
 from framework.daemon import Daemon
 from framework.ports import free_ports
+from framework.redis_client import redis_client
 from framework.redis_server import RedisServer
 
 LANGUAGES = {name.split()[-1].lower(): (name, peer) for name, peer in LIBRARIES.items()} | {"cpp": ("Holdfast for C++", "hiredis")}
@@ -42,7 +40,7 @@ Sample = collections.namedtuple("Sample", "figure pairs cpu")
 
 def round_trip(port):
     times = []
-    with contextlib.closing(redis.Redis("127.0.0.1", port)) as client:
+    with contextlib.closing(redis_client(port)) as client:
         for _ in range(300):
             begin = time.monotonic()
             client.ping()

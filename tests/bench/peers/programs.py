@@ -36,12 +36,7 @@ def _install(name, files, *command, env=None):
 
 
 def python(kind, *pause):
-    return lambda address: ["/usr/bin/python3", str(_HERE / "clients.py"), kind, address, *pause]
-
-
-def python_library():
-    subprocess.run([_ROOT / "scripts/python", "-c", ""], check=True)  # installs before the measurement
-    return lambda address: [str(_ROOT / "scripts/python"), str(_HERE / "clients.py"), "holdfast", address]
+    return lambda address: [sys.executable, str(_HERE / "clients.py"), kind, address, *pause]
 
 
 def node(kind, *pause):

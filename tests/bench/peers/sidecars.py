@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """Holdfast as it is deployed: one daemon for each client, and on Cluster and Redlock. Each row sets two figures of one run
 side by side. Exits with 1 if a lock is lost or a value is impossible; a row that is merely short does not fail."""

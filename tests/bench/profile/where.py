@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """Says where the processors' time goes under each load: microseconds for a pair, a grant or a renewal.
 

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """How late one tenant's renewals are while another is at all of its quotas and floods the daemon.
 

@@ -10,6 +10,7 @@ from contextlib import closing
 import grpc
 import pytest
 from google.protobuf import any_pb2, descriptor_pb2, duration_pb2, empty_pb2
+from google.protobuf.unknown_fields import UnknownFieldSet
 from holdfast.v1 import lock_pb2, lock_pb2_grpc, requests_pb2
 
 from framework import health
@@ -29,9 +30,9 @@ RETRY = {"maxAttempts": 5, "initialBackoff": "0.1s", "maxBackoff": "1s", "backof
 
 
 def fields_of(data):
-    """The values of a message by field number, because Debian has no Python package of google.rpc."""
+    """The values of a message by field number, so that no generated code of google.rpc or reflection is needed."""
     found = {}
-    for field in empty_pb2.Empty.FromString(data).UnknownFields():
+    for field in UnknownFieldSet(empty_pb2.Empty.FromString(data)):
         found.setdefault(field.field_number, []).append(field.data)
     return found
 

@@ -12,6 +12,7 @@ from holdfast.v1 import lock_pb2, lock_pb2_grpc
 
 from framework.channels import channel_to
 from framework.daemon import Daemon
+from framework.redis_client import redis_client
 from framework.redis_cluster import RedisCluster
 from framework.redis_server import answers, redis_servers, store_url
 from framework.requests import Refused
@@ -60,7 +61,7 @@ class Fleet:
 @pytest.fixture(params=["redis", "sentinel", "cluster", "redlock"])
 def fleet(request: pytest.FixtureRequest, stack: ExitStack, folder: str) -> Fleet:
     def connect(port: int) -> redis.Redis:
-        return stack.enter_context(redis.Redis("127.0.0.1", port, socket_timeout=30))
+        return stack.enter_context(redis_client(port, socket_timeout=30))
 
     if request.param == "sentinel":
         group = stack.enter_context(closing(SentinelGroup(folder, down_after_ms=5000)))

@@ -8,6 +8,7 @@ from typing import ClassVar
 import redis
 from hosts import Hosts
 
+from framework.redis_client import PLAIN, redis_client
 from framework.redis_server import RedisNode
 from schedule import pick
 
@@ -31,7 +32,8 @@ class Server(RedisNode):
 
     def call(self, *command, timeout=3):
         """On a connection of its own, because failovers close connections. The response is not interpreted."""
-        connection = redis.Connection(host="127.0.0.1", port=self.port, socket_timeout=timeout, decode_responses=True)
+        connection = redis.Connection(host="127.0.0.1", port=self.port, socket_timeout=timeout, socket_connect_timeout=timeout,
+                                      decode_responses=True, **PLAIN)
         try:
             connection.send_command(*command)
             return connection.read_response()
@@ -40,7 +42,7 @@ class Server(RedisNode):
 
     def call_each(self, commands: list[tuple]) -> list:
         """In one round trip. A command that fails, as for a key in a slot that has moved, returns None."""
-        with redis.Redis("127.0.0.1", self.port, socket_timeout=3) as client, client.pipeline(transaction=False) as pipeline:
+        with redis_client(self.port, socket_timeout=3) as client, client.pipeline(transaction=False) as pipeline:
             for command in commands:
                 pipeline.execute_command(*command)
             return [None if isinstance(response, Exception) else response for response in pipeline.execute(raise_on_error=False)]
