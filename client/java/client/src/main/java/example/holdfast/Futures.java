@@ -7,9 +7,9 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.ExecutionException;
-import java.util.concurrent.Executor;
 import java.util.concurrent.Flow;
 import java.util.concurrent.Future;
+import java.util.concurrent.Phaser;
 import java.util.stream.Stream;
 
 /** Blocking waits that throw a failure as it is, with the caller's stack trace. */
@@ -33,8 +33,9 @@ final class Futures {
   }
 
   static <T> T get(CompletableFuture<T> future) throws InterruptedException {
+    completionOf(future).awaitAdvanceInterruptibly(0);
     try {
-      return isolated(future).get();
+      return future.get();
     } catch (ExecutionException e) {
       throw rethrown(e.getCause());
     }
@@ -42,8 +43,9 @@ final class Futures {
 
   /** Waits without interruption. */
   static <T> T join(CompletableFuture<T> future) {
+    completionOf(future).awaitAdvance(0);
     try {
-      return isolated(future).join();
+      return future.join();
     } catch (CompletionException e) {
       throw rethrown(e.getCause());
     }
@@ -54,24 +56,13 @@ final class Futures {
   }
 
   /**
-   * A worker of a future's default executor runs other tasks while it waits, and those would reenter the thread's
-   * locks. The returned future has no such workers.
+   * Leaves phase 0 when the future completes. A {@code ForkJoinPool} worker that waits for the future itself runs other
+   * tasks meanwhile, and those would reenter the thread's locks. With a phaser, a spare worker runs them.
    */
-  private static <T> CompletableFuture<T> isolated(CompletableFuture<T> future) {
-    CompletableFuture<T> copy = new CompletableFuture<>() {
-      @Override
-      public Executor defaultExecutor() {
-        return Runnable::run;
-      }
-    };
-    future.whenComplete((value, failure) -> {
-      if (failure == null) {
-        copy.complete(value);
-      } else {
-        copy.completeExceptionally(failure);
-      }
-    });
-    return copy;
+  private static Phaser completionOf(CompletableFuture<?> future) {
+    Phaser completion = new Phaser(1);
+    future.whenComplete((_, _) -> completion.arrive());
+    return completion;
   }
 
   private static RuntimeException rethrown(Throwable failure) {
