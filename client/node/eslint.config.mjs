@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 import js from '@eslint/js';
+import {defineConfig} from 'eslint/config';
 import ts from 'typescript-eslint';
 
-export default ts.config(
+export default defineConfig(
   js.configs.recommended,
   {languageOptions: {globals: Object.fromEntries(Object.getOwnPropertyNames(globalThis).map((name) => [name, 'readonly']))}},
   {

@@ -191,8 +191,7 @@ export class Session implements LockSession {
   /** Signals every holder and releases the plain handles. The session ends after the last `withLock` callback. */
   close(error: HoldfastError): Promise<void> {
     if (this.#closing || this.error) return this.#closing?.done ?? Promise.resolve();
-    let resolve = (): void => undefined;
-    const done = new Promise<void>((settle) => (resolve = settle));
+    const {promise: done, resolve} = Promise.withResolvers<void>();
     this.#closing = {error, done, resolve};
     this.#alarm.ref();
     for (const call of this.calls.all()) if (wire.termsOf(call.command)) this.abandon(call, error);

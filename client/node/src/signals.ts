@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/** Runs `work` with a signal that aborts with any of `sources`. Node 18 has no `AbortSignal.any`. */
+/** Runs `work` with a signal that aborts with any of `sources`. Unlike `AbortSignal.any`, it detaches when `work` ends. */
 export async function withAnySignal<T>(sources: (AbortSignal | undefined)[], work: (signal: AbortSignal) => Promise<T>): Promise<T> {
   const controller = new AbortController();
   const follow = (): void => {

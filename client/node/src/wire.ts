@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The protocol's messages, with the fields that this library uses.
-import {type INamespace, Root} from 'protobufjs/light';
+import {Root} from 'protobufjs/light';
 import schema from './schema.json';
 
 type Int64 = number | {toNumber(): number};
@@ -150,7 +150,7 @@ export interface InspectResponse {
   state: {free: boolean; holders: Holder[]; holderCount: number; waiters: Waiter[]; queueLength: number} | null;
 }
 
-const root = Root.fromJSON(schema as unknown as INamespace);
+const root = Root.fromJSON(schema);
 
 export type Method<Response> = [path: string, encode: (request: object) => Buffer, decode: (bytes: Buffer) => Response];
 

@@ -32,7 +32,7 @@ try {
 
   // These never close their client, so they also show that an idle one lets the process exit.
   const [first, ...others] = blocks('js');
-  run('/usr/bin/python3', '-B', resolve('tests/clients/first_example.py'), 'node', '--input-type=module', '-e', first);
+  run(resolve('scripts/python'), '-B', resolve('tests/clients/first_example.py'), 'node', '--input-type=module', '-e', first);
   for (const code of others) {
     assert.match(run('node', '--input-type=module', '-e', code), code.includes('node:test') ? /pass 1\b/ : /fencing token \d+/);
   }
@@ -40,8 +40,11 @@ try {
   cpSync('tests/clients/node/types.mts', `${cwd}/types.mts`);
   for (const code of blocks('ts')) {
     writeFileSync(`${cwd}/example.mts`, code);
-    run(resolve('client/node/node_modules/.bin/tsc'), '--strict', '--skipLibCheck', '--target', 'es2022', '--module', 'node16', 'example.mts', 'types.mts');
-    assert.match(run('node', 'example.mjs'), /fencing tokens \[ \d+, \d+ \]/);
+    // With the first pair Node runs `await using` itself. With the second, TypeScript rewrites it.
+    for (const [target, module] of [['esnext', 'nodenext'], ['es2022', 'node16']]) {
+      run(resolve('client/node/node_modules/.bin/tsc'), '--strict', '--skipLibCheck', '--target', target, '--module', module, 'example.mts', 'types.mts');
+      assert.match(run('node', 'example.mjs'), /fencing tokens \[ \d+, \d+ \]/);
+    }
   }
 } finally {
   rmSync(folder, {recursive: true});
