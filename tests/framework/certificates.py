@@ -14,7 +14,7 @@ class Authority:
     def __init__(self, folder, name="ca"):
         self._stem = f"{folder}/{name}"
         self.file = f"{self._stem}.crt"
-        self._make(self._stem, f"/CN={name}")
+        self._make(self._stem, f"/CN={name}", "-addext", "keyUsage=critical,keyCertSign")
 
     @staticmethod
     def _make(stem, subject, *options):
