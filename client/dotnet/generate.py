@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """Prints Holdfast/Wire/Messages.g.cs: the messages of the calls that the library makes, from protoc's descriptors."""
 
@@ -55,7 +54,7 @@ def field_code(field: FieldDescriptor) -> tuple[str, str, str]:
     else:
         kind = field.enum_type.name if field.enum_type else INTEGERS[field.type]
         read, wire_type, cast = f"({kind})reader.Varint()", 0, "(ulong)"
-    repeated = field.label == FieldDescriptor.LABEL_REPEATED  # type: ignore[attr-defined]  # Debian's protobuf has no is_repeated
+    repeated = field.is_repeated
     if (repeated and wire_type == 0) or (field.containing_oneof and not field.message_type):
         raise NotImplementedError(f"{field.full_name}: packed fields and scalars with presence are not supported")
     if repeated:

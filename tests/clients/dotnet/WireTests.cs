@@ -12,7 +12,7 @@ internal sealed class WireTests : TestBase
     public static void EveryMessageIsEncodedAndDecodedAsProtobufDoes()
     {
         HashSet<Type> seen = [];
-        foreach (var line in Output("/usr/bin/python3", "-B", "tests/clients/dotnet/wire_vectors.py").Trim().Split('\n'))
+        foreach (var line in Output("scripts/python", "-B", "tests/clients/dotnet/wire_vectors.py").Trim().Split('\n'))
         {
             var vector = JsonNode.Parse(line)!;
             var type = typeof(IMessage).Assembly.GetType($"Holdfast.Wire.{vector["type"]}")!;

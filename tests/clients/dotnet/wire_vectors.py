@@ -14,7 +14,6 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "client/dot
 import generate
 
 chance = random.Random(1)
-factory = message_factory.MessageFactory()
 EXTREMES = {"int": [-2**31, 2**31 - 1], "long": [-2**63, 2**63 - 1], "uint": [2**32 - 1], "ulong": [2**64 - 1]}
 
 
@@ -37,8 +36,8 @@ def fill(message):
         value = getattr(message, field.name)
         for _ in range(chance.randrange(3)):
             if field.message_type:
-                fill(value.add() if field.label == field.LABEL_REPEATED else value)
-            elif field.label == field.LABEL_REPEATED:
+                fill(value.add() if field.is_repeated else value)
+            elif field.is_repeated:
                 value.append(scalar(field))
             else:
                 setattr(message, field.name, scalar(field))
@@ -60,6 +59,6 @@ def plain(value):
 
 for descriptor in generate.messages():
     for _ in range(10):
-        sample = factory.GetPrototype(descriptor)()
+        sample = message_factory.GetMessageClass(descriptor)()
         fill(sample)
         print(json.dumps({"type": descriptor.name, "value": plain(sample), "bytes": plain(sample.SerializeToString())}))
