@@ -100,7 +100,7 @@ JAVA_TEST_DEPENDENCIES = "".join(
     for group, artifact, version in [
         ("org.junit.jupiter", "junit-jupiter", "5.11.4"),  # older than the extension's own
         ("org.junit.platform", "junit-platform-console", "1.11.4"),
-        ("org.mockito", "mockito-subclass", "5.17.0"),
+        ("org.mockito", "mockito-subclass", "5.24.0"),
     ]
 )
 JAVA_FRAGMENTS = """import example.holdfast.*; import example.holdfast.shedlock.*;
@@ -132,7 +132,7 @@ def java(folder):
     write(folder / "Main.java", *blocks(page, "java"))
     write(folder / "Fragments.java", JAVA_FRAGMENTS % "".join(f'{{\n{body}}} System.out.println("---");' for body in fragments))
     shell(blocks(page, "sh")[0], folder)
-    shell("mvn -q -B org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies -DoutputDirectory=lib", folder)
+    shell("mvn -q -B org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies -DoutputDirectory=lib", folder)
     run = "java -XX:TieredStopAtLevel=1 -cp 'lib/*' "
     run_first_example(run + "Main.java", folder)
     for body, output in zip(fragments, shell(run + "Fragments.java", folder).split("---")[:-1], strict=True):
@@ -152,7 +152,7 @@ def java(folder):
     expect_tokens("java -XX:TieredStopAtLevel=1 -cp packed Alone.java", folder)
 
 
-CPP_PROJECT = """cmake_minimum_required(VERSION 3.25)
+CPP_PROJECT = """cmake_minimum_required(VERSION 4.4)
 project(app)
 add_executable(app main.cc)
 %s

@@ -25,7 +25,7 @@
       <!-- Mockito without the inline mock maker, which could also mock final classes. -->
       <groupId>org.mockito</groupId>
       <artifactId>mockito-subclass</artifactId>
-      <version>5.17.0</version>
+      <version>5.24.0</version>
       <scope>test</scope>
     </dependency>
   </dependencies>

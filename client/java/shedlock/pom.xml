@@ -23,7 +23,8 @@
     <dependency>
       <groupId>net.javacrumbs.shedlock</groupId>
       <artifactId>shedlock-test-support</artifactId>
-      <version>${shedlock.version}</version>
+      <!-- Later versions are not published. -->
+      <version>6.6.1</version>
       <scope>test</scope>
     </dependency>
   </dependencies>
@@ -45,7 +46,7 @@
                 <dependency>
                   <groupId>net.javacrumbs.shedlock</groupId>
                   <artifactId>shedlock-core</artifactId>
-                  <version>7.7.0</version>
+                  <version>7.12.0</version>
                 </dependency>
               </additionalClasspathDependencies>
             </configuration>

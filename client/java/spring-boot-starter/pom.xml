@@ -10,8 +10,11 @@
   <artifactId>holdfast-spring-boot-starter</artifactId>
   <properties>
     <maven.compiler.parameters>true</maven.compiler.parameters>
+    <!-- javac runs Spring's configuration processor only if asked. It writes the metadata for IDEs. -->
+    <maven.compiler.proc>full</maven.compiler.proc>
+    <!-- The starter also serves Spring Boot 3, whose health API version 4 lacks, so it is compiled against 3. -->
     <boot3.version>3.5.16</boot3.version>
-    <boot4.version>4.2.0</boot4.version>
+    <boot4.version>4.2.1</boot4.version>
   </properties>
   <dependencies>
     <dependency>
@@ -61,7 +64,7 @@
       <!-- LockRegistry is generic from version 7 on. A class compiled against 6 runs on both, but not the reverse. -->
       <groupId>org.springframework.integration</groupId>
       <artifactId>spring-integration-core</artifactId>
-      <version>6.5.2</version>
+      <version>6.5.10</version>
       <scope>provided</scope>
     </dependency>
   </dependencies>
@@ -109,7 +112,7 @@
                 <dependency>
                   <groupId>org.springframework.integration</groupId>
                   <artifactId>spring-integration-core</artifactId>
-                  <version>7.2.0</version>
+                  <version>7.2.1</version>
                 </dependency>
               </additionalClasspathDependencies>
             </configuration>
