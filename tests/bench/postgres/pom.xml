@@ -10,7 +10,7 @@
     <dependency>
       <groupId>net.javacrumbs.shedlock</groupId>
       <artifactId>shedlock-provider-jdbc</artifactId>
-      <version>6.6.1</version>
+      <version>6.9.2</version>
     </dependency>
     <dependency>
       <groupId>org.postgresql</groupId>

@@ -14,14 +14,15 @@ import java.util.concurrent.TimeoutException;
 import net.javacrumbs.shedlock.spring.annotation.EnableSchedulerLock;
 import net.javacrumbs.shedlock.spring.annotation.SchedulerLock;
 import org.springframework.boot.SpringApplication;
-import org.springframework.boot.actuate.health.HealthEndpoint;
-import org.springframework.boot.actuate.health.Status;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
+import org.springframework.boot.health.actuate.endpoint.HealthEndpoint;
+import org.springframework.boot.health.contributor.Status;
 import org.springframework.context.ApplicationListener;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Profile;
 import org.springframework.context.event.ContextClosedEvent;
 import org.springframework.http.ResponseEntity;
+import org.springframework.integration.support.locks.LockRegistry;
 import org.springframework.scheduling.annotation.EnableScheduling;
 import org.springframework.scheduling.annotation.Scheduled;
 import org.springframework.web.bind.annotation.GetMapping;
@@ -61,7 +62,8 @@ public class Application {
   record Registry(HoldfastLockRegistry locks) {
     @PostMapping("/increment")
     int increment() throws InterruptedException, TimeoutException {
-      return locks.executeLocked(KEY, Duration.ofMinutes(1), () -> Counter.increment(locks.obtain(KEY).token()));
+      LockRegistry<?> registry = locks; // The class implements the raw type, which erases executeLocked's types.
+      return registry.executeLocked(KEY, Duration.ofMinutes(1), () -> Counter.increment(locks.obtain(KEY).token()));
     }
   }
 
