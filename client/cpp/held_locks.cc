@@ -44,7 +44,7 @@ absl::StatusOr<HeldLocks::Owner> HeldLocks::OwnerOfThread(const std::vector<std:
   Owner owner;
   for (const std::string& key : keys) {
     const Entry outer = Latest(by_thread_and_key_, {ThreadSerial(), key});
-    const absl::Status status = outer.state == nullptr ? absl::OkStatus() : outer.state->Check();
+    absl::Status status = outer.state == nullptr ? absl::OkStatus() : outer.state->Check();
     if (outer.state == nullptr || (!status.ok() && WasLeftToExpire(*outer.state))) {
       owner.borrowed.push_back(key);
       continue;

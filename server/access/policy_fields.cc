@@ -80,8 +80,7 @@ absl::StatusOr<std::vector<PolicyField>> ValuesOf(const PolicyField& field,
                                                   absl::string_view what) {
   std::vector<PolicyField> values;
   if (field.node.IsScalar()) values.push_back(field);
-  const absl::Status wrong =
-      field.Error(absl::StrCat(what, " must be a value or a list of values"));
+  absl::Status wrong = field.Error(absl::StrCat(what, " must be a value or a list of values"));
   if (field.node.IsSequence()) {
     for (const YAML::Node& item : field.node) {
       if (!item.IsScalar()) return wrong;

@@ -33,6 +33,7 @@ WaitersByDaemon OtherWaiters(const KeyReport& report, const FleetView& view) {
   const auto published = view.waiters.find(report.name);
   if (published == view.waiters.end()) return {};
   std::vector<std::string> holders;
+  holders.reserve(report.holders.size());
   for (const HolderState& holder : report.holders) {
     holders.push_back(OwnerFingerprint(holder.owner));
   }

@@ -118,6 +118,7 @@ Value Keyspace::Read(const Args& args, const Entry& entry, int64_t now_ms) {
 Value Keyspace::ReadSorted(const Args& args, const Entry& entry) {
   const std::string& command = args[0];
   std::vector<std::pair<double, std::string>> members;
+  members.reserve(entry.fields.size());
   for (const auto& [name, score] : entry.fields) members.emplace_back(std::stod(score), name);
   std::ranges::sort(members);
   if (command == "ZRANK") {

@@ -27,6 +27,7 @@ Servers::Servers(World* world, Topology topology, size_t replicas)
   }
   if (topology != Topology::kSentinel) return;
   std::vector<std::string> hosts;
+  hosts.reserve(servers_.size());
   for (const Server& server : servers_) hosts.push_back(server.host);
   sentinels_.emplace(world, std::move(hosts), std::bind_front(&Servers::Reaches, this));
 }

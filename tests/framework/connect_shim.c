@@ -32,6 +32,6 @@ int connect(int fd, const struct sockaddr* address, socklen_t size) {
   *port = 0;
   (void)bind(fd, &copy.any, size);  // fails when hiredis calls again, to see if it is connected
   *host = htonl(INADDR_LOOPBACK);
-  *port = htons((uint16_t)atoi(relay));
+  *port = htons((uint16_t)strtol(relay, NULL, 10));
   return (int)syscall(SYS_connect, fd, &copy.any, size);
 }

@@ -37,7 +37,7 @@ class Process::Timer final : public Alarm {
   Nanos scheduled_ = INT64_MAX;
 };
 
-void Process::Run(World::Action event) {
+void Process::Run(World::Action&& event) {
   if (!alive_) return;
   if (frozen_) return deferred_.push_back(std::move(event));
   event();

@@ -30,7 +30,7 @@ class Process final : public Clock {
 
   BootTime Now() const override { return clock_.Now(); }
   // Runs the event now, or when a freeze ends; never after Kill().
-  void Run(World::Action event);
+  void Run(World::Action&& event);
   // The same after `delay` of true time.
   void After(Nanos delay, World::Action event);
   void Freeze(Nanos time);

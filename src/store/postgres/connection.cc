@@ -200,7 +200,7 @@ absl::StatusOr<std::unique_ptr<Connection>> Connection::Open(const Parameters& p
     return Open(again);
   }
   if (PQstatus(opened) != CONNECTION_OK || PQsetnonblocking(opened, 1) != 0) {
-    const absl::Status why = connection->WhyBroken();
+    absl::Status why = connection->WhyBroken();
     // With hostaddr, libpq's message lacks the name.
     const absl::string_view name = absl::NullSafeStringView(PQhost(opened));
     if (!parameters.contains("hostaddr") || absl::StrContains(why.message(), name)) return why;

@@ -233,7 +233,7 @@ absl::StatusOr<bool> Examine(Connection& connection, const PostgresUrl& url,
   // A transaction, so that the setting does not stay on a pooler's connection.
   for (const char* statement :
        {"BEGIN ISOLATION LEVEL READ COMMITTED", "SET LOCAL search_path = pg_catalog, pg_temp"}) {
-    const absl::Status begun = connection.Run(Statement(statement), timer.Timeout()).status();
+    absl::Status begun = connection.Run(Statement(statement), timer.Timeout()).status();
     if (!begun.ok()) return begun;
   }
   const absl::StatusOr<std::string> blockers = FindBlockers(connection, url.schema, timer);

@@ -135,7 +135,7 @@ absl::StatusOr<Session> OpenSessionAt(const Parameters& address, Attempt& attemp
   if (!opened.ok()) return opened.status();
   Session session{.connection = *std::move(opened), .registration = attempt.known};
   const std::string server = session.connection->server();
-  const absl::Status status = Register(attempt, session);
+  absl::Status status = Register(attempt, session);
   if (status.ok()) return session;
   return absl::UnavailableError(absl::StrCat("PostgreSQL at ", server, ": ", status.message()));
 }
@@ -182,7 +182,7 @@ absl::StatusOr<ServerFacts> ReadServerFacts(Connection& connection, const std::s
 absl::StatusOr<Session> OpenSession(Attempt& attempt) {
   if (attempt.idle != nullptr) {
     Session session{.connection = std::move(attempt.idle), .registration = attempt.known};
-    const absl::Status status = Register(attempt, session);
+    absl::Status status = Register(attempt, session);
     if (!status.ok()) return status;
     return session;
   }

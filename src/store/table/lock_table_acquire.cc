@@ -178,7 +178,7 @@ Result LockTable::Reclaim(const AcquireOp& op, const operation::Reclaim& reclaim
     HoldRecord& hold = found->holds.Change(*there);
     for (const SharedText& op_id : missing) Remember(hold, op_id, ref.hold_id);
     hold.count = std::max(hold.count, reclaim.count);
-    const Granted granted = GrantOf(*found, hold, now, true);
+    Granted granted = GrantOf(*found, hold, now, true);
     EndChange(ref.name, now);
     return granted;
   }
@@ -218,7 +218,7 @@ Result LockTable::Reclaim(const AcquireOp& op, const operation::Reclaim& reclaim
   hold.count = reclaim.count;
   for (const SharedText& op_id : reclaim.ops) Remember(hold, op_id, ref.hold_id);
   tokens_->NoteUsed(reclaim.token);
-  const Granted granted = GrantOf(record, hold, now, true);
+  Granted granted = GrantOf(record, hold, now, true);
   EndChange(ref.name, now);
   return granted;
 }

@@ -47,6 +47,7 @@ bool IsMessage(const redisReply& reply) {
 
 std::vector<std::string> TextsOf(const redisReply& array) {
   std::vector<std::string> texts;
+  texts.reserve(array.elements);
   for (size_t i = 0; i < array.elements; ++i) texts.emplace_back(TextOf(array.element[i]));
   return texts;
 }
