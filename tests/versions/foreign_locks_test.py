@@ -4,7 +4,6 @@
 import concurrent.futures
 import contextlib
 import re
-import shutil
 import subprocess
 import tempfile
 
@@ -83,10 +82,8 @@ def client(server):
 
 @pytest.fixture(scope="module")
 def redisson(server):
-    if not (shutil.which("javac") and shutil.which("mvn")):
-        subprocess.run([ROOT / "scripts/install-deps", "java"], check=True)
     jars = ROOT / ".deps/tools/redisson"
-    subprocess.run(["mvn", "-q", "-B", "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies",
+    subprocess.run(["mvn", "-q", "-B", "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies",
                     f"-DoutputDirectory={jars}"], cwd=HERE / "redisson", check=True)
     command = ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{jars}/*", HERE / "redisson/Driver.java", server.address]
     with Program(command, stdin=subprocess.PIPE) as program:

@@ -71,7 +71,7 @@ def java(kind):
 def java_source(name: str) -> list[str]:
     if not shutil.which("javac"):
         raise Missing("there is no JDK here")
-    copy = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"
+    copy = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies"
     _install("java", ["pom.xml"], "mvn", "-q", "-B", f"-Dmaven.repo.local={_CACHE / 'maven'}", copy, f"-DoutputDirectory={_DEPS / 'redisson'}")
     subprocess.run([_ROOT / "tests/clients/java/task", "build"], check=True)
     library = (_ROOT / "build/clients/java/classpath").read_text().strip()

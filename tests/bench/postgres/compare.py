@@ -37,7 +37,7 @@ def row(figure, value, wanted="", passes=None):
 def classpath():
     jars = ROOT / ".deps/peers/postgres"
     subprocess.run(["mvn", "-q", "-B", f"-Dmaven.repo.local={ROOT / '.cache/maven'}", f"-DoutputDirectory={jars}",
-                    "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"], cwd=HERE, check=True)
+                    "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies"], cwd=HERE, check=True)
     subprocess.run([ROOT / "tests/clients/java/task", "build"], check=True)
     return f"{jars}/*:{(ROOT / 'build/clients/java/classpath').read_text().strip()}"
 
