@@ -3,13 +3,14 @@
 package example.holdfast;
 
 import java.util.Set;
+import java.util.concurrent.ArrayBlockingQueue;
+import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Flow;
 import java.util.concurrent.Future;
-import java.util.concurrent.Phaser;
 import java.util.stream.Stream;
 
 /** Blocking waits that throw a failure as it is, with the caller's stack trace. */
@@ -33,7 +34,7 @@ final class Futures {
   }
 
   static <T> T get(CompletableFuture<T> future) throws InterruptedException {
-    completionOf(future).awaitAdvanceInterruptibly(0);
+    awaitCompletion(future);
     try {
       return future.get();
     } catch (ExecutionException e) {
@@ -43,7 +44,17 @@ final class Futures {
 
   /** Waits without interruption. */
   static <T> T join(CompletableFuture<T> future) {
-    completionOf(future).awaitAdvance(0);
+    boolean interrupted = false;
+    while (!future.isDone()) {
+      try {
+        awaitCompletion(future);
+      } catch (InterruptedException e) {
+        interrupted = true;
+      }
+    }
+    if (interrupted) {
+      Thread.currentThread().interrupt();
+    }
     try {
       return future.join();
     } catch (CompletionException e) {
@@ -56,13 +67,15 @@ final class Futures {
   }
 
   /**
-   * Leaves phase 0 when the future completes. A {@code ForkJoinPool} worker that waits for the future itself runs other
-   * tasks meanwhile, and those would reenter the thread's locks. With a phaser, a spare worker runs them.
+   * A {@code ForkJoinPool} worker that waits for the future itself runs other tasks meanwhile, and fails if the pool
+   * cannot replace it. One that waits for a queue does neither, and still lets the pool add a spare worker.
    */
-  private static Phaser completionOf(CompletableFuture<?> future) {
-    Phaser completion = new Phaser(1);
-    future.whenComplete((_, _) -> completion.arrive());
-    return completion;
+  private static void awaitCompletion(CompletableFuture<?> future) throws InterruptedException {
+    BlockingQueue<Object> completion = new ArrayBlockingQueue<>(1);
+    future.whenComplete((_, _) -> completion.add(future));
+    if (!future.isDone()) {
+      completion.take();
+    }
   }
 
   private static RuntimeException rethrown(Throwable failure) {

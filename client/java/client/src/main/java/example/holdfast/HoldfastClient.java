@@ -33,7 +33,7 @@ import java.util.function.Function;
  * <p>This class and the locks, semaphores and observers that it returns are not final, so that tests can mock them.
  */
 public class HoldfastClient implements AutoCloseable {
-  final ThreadLocal<ThreadLocks> threadLocks = ThreadLocal.withInitial(ThreadLocks::new);
+  private final ThreadLocal<ThreadLocks> threads = ThreadLocal.withInitial(ThreadLocks::new);
   final Dialer dialer;
   final SessionPool sessions;
   private final UnaryCalls unary;
@@ -214,7 +214,7 @@ public class HoldfastClient implements AutoCloseable {
    */
   public HeldLock campaign(String election, String value) throws InterruptedException {
     LockOptions options = candidacy(value);
-    threadLocks.get().checkNotLeading(List.of(election), options);
+    threadLocks().checkNotLeading(List.of(election), options);
     return await(List.of(election), options, false);
   }
 
@@ -242,9 +242,9 @@ public class HoldfastClient implements AutoCloseable {
     Objects.requireNonNull(election, "election");
     LockOptions options = candidacy(value);
     LockRequest request = dialer.settings.request(List.of(election), options, true);
-    ThreadLocks own = threadLocks.get();
+    ThreadLocks own = threadLocks();
     own.checkNotLeading(request.keys(), options);
-    return new LeaderLoop<>(sessions, turns, request, own.asTermWork(threadLocks, work)).run();
+    return new LeaderLoop<>(sessions, turns, request, own.asTermWork(threads, work)).run();
   }
 
   /** Follows the leaders of an election. */
@@ -282,7 +282,7 @@ public class HoldfastClient implements AutoCloseable {
    */
   public SessionlessLock acquireSessionless(String key, LockOptions options) throws InterruptedException {
     SessionlessAcquire acquire = new SessionlessAcquire(unary, key, options);
-    threadLocks.get().checkNotLeading(List.of(key), options);
+    threadLocks().checkNotLeading(List.of(key), options);
     return acquire.run();
   }
 
@@ -331,13 +331,17 @@ public class HoldfastClient implements AutoCloseable {
     Futures.join(undone);
   }
 
+  ThreadLocks threadLocks() {
+    return threads.get().ofRunningTask();
+  }
+
   HeldLock acquireUninterruptibly(String key, LockOptions options, boolean scoped) {
     List<String> keys = List.of(key);
-    return threadLocks.get().add(Futures.join(start(keys, nest(keys, options), scoped).result), options.reentrant);
+    return threadLocks().add(Futures.join(start(keys, nest(keys, options), scoped).result), options.reentrant);
   }
 
   HeldLock acquireInThread(List<String> keys, LockOptions options, boolean scoped) throws InterruptedException {
-    return threadLocks.get().add(await(keys, nest(keys, options), scoped), options.reentrant);
+    return threadLocks().add(await(keys, nest(keys, options), scoped), options.reentrant);
   }
 
   /** A plain lock can outlive the task of a pooled thread, whose next task would reenter it. */
@@ -347,9 +351,10 @@ public class HoldfastClient implements AutoCloseable {
   }
 
   private LockOptions nest(List<String> keys, LockOptions options) {
-    ThreadLocks own = threadLocks.get();
+    ThreadLocks own = threadLocks();
     LockOptions nested = own.nest(keys, options);
     own.checkNotLeading(keys, nested);
+    own.checkNotSuspended(keys, nested);
     if (nested != options && options.template.getMode() != Mode.MODE_PERMIT) {
       List<HeldLock> outers = own.reenterable(keys);
       if (!outers.isEmpty() && outers.stream().allMatch(outer -> outer.site != null && !outer.site.isRunning())) {

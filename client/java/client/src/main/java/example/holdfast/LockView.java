@@ -53,7 +53,7 @@ record LockView(HoldfastClient client, String key, LockOptions options, boolean 
 
   @Override
   public void unlock() {
-    client.threadLocks.get()
+    client.threadLocks()
         .find(key, lock -> lock.keys().size() == 1
             && (lock.viewed || !lock.request.scoped())
             && lock.request.terms().getMode() == options.template.getMode())
@@ -65,7 +65,7 @@ record LockView(HoldfastClient client, String key, LockOptions options, boolean 
   public boolean isHeldByCurrentThread() {
     boolean held = current().filter(HeldLock::isHeld).isPresent();
     if (!held) {
-      client.threadLocks.get().lossReported(key);
+      client.threadLocks().lossReported(key);
     }
     return held;
   }
@@ -73,7 +73,7 @@ record LockView(HoldfastClient client, String key, LockOptions options, boolean 
   @Override
   public int getHoldCount() {
     return isHeldByCurrentThread()
-        ? (int) client.threadLocks.get().all(key).stream().filter(own()).filter(HeldLock::isHeld).count()
+        ? (int) client.threadLocks().all(key).stream().filter(own()).filter(HeldLock::isHeld).count()
         : 0;
   }
 
@@ -96,12 +96,12 @@ record LockView(HoldfastClient client, String key, LockOptions options, boolean 
   }
 
   private Optional<HeldLock> current() {
-    return client.threadLocks.get().find(key, own());
+    return client.threadLocks().find(key, own());
   }
 
   /** A lock without reentry may belong to an earlier task of this thread, unless a view took it. */
   private Predicate<HeldLock> own() {
-    List<HeldLock> reenterable = client.threadLocks.get().reenterable(List.of(key));
+    List<HeldLock> reenterable = client.threadLocks().reenterable(List.of(key));
     return lock -> (lock.viewed || reenterable.contains(lock)) && covers(lock);
   }
 

@@ -2,6 +2,7 @@
 
 package example.holdfast;
 
+import holdfast.v1.Types.Mode;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Deque;
@@ -9,6 +10,8 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.concurrent.ForkJoinPool;
+import java.util.concurrent.ForkJoinWorkerThread;
 import java.util.function.Predicate;
 import java.util.stream.Stream;
 
@@ -27,6 +30,45 @@ final class ThreadLocks {
   private String owner = ""; // forgotten with the last lock, so that a pooled thread starts afresh
   private int reentrantLocks;
   private List<HeldLock> terms = List.of(); // that last until this thread ends; only it uses them
+  private ThreadLocks suspended; // of the task beneath this one on the stack, or null
+  private ThreadLocks helped; // of the tasks above it, or null; only the thread itself uses these two
+
+  /**
+   * A {@code ForkJoinPool} worker that waits for a {@code CompletableFuture}, as in {@code HttpClient.send}, runs
+   * unrelated tasks meanwhile. Each such level counts as another thread. Only the stack shows the level.
+   */
+  ThreadLocks ofRunningTask() {
+    if (!(Thread.currentThread() instanceof ForkJoinWorkerThread)) {
+      return this;
+    }
+    long level = StackWalker.getInstance().walk(frames -> frames
+        .filter(frame -> frame.getClassName().equals(ForkJoinPool.class.getName()))
+        .filter(frame -> frame.getMethodName().equals("helpAsyncBlocker"))
+        .count());
+    ThreadLocks locks = this;
+    for (; level > 0; level--) {
+      if (locks.helped == null) {
+        locks.helped = new ThreadLocks();
+        locks.helped.suspended = locks;
+      }
+      locks = locks.helped;
+    }
+    return locks;
+  }
+
+  /** Fails if a blocking acquire would wait for a task that cannot go on until the caller has returned. */
+  void checkNotSuspended(List<String> keys, LockOptions options) {
+    for (ThreadLocks other = suspended; other != null && options.waitNanos > 0; other = other.suspended) {
+      for (HeldLock lock : other.reenterable(keys)) {
+        Mode held = lock.request.terms().getMode();
+        boolean shares = held == options.template.getMode() && (held == Mode.MODE_SHARED || held == Mode.MODE_PERMIT);
+        if (!shares && lock.isHeld() && !lock.owner().equals(options.template.getOwner())) {
+          throw new SelfWaitException("this ForkJoinPool worker runs the caller while another of its tasks holds "
+              + lock.keys() + " and waits for a future; use another executor, or withLockAsync");
+        }
+      }
+    }
+  }
 
   /** Wraps the work of a leader loop that this thread runs, so that the work's thread knows the terms around it. */
   <T, E extends Exception> LockedWork<T, E> asTermWork(ThreadLocal<ThreadLocks> threads, LockedWork<T, E> work) {

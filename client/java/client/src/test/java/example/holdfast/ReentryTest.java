@@ -2,6 +2,7 @@
 
 package example.holdfast;
 
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -58,6 +59,44 @@ class ReentryTest extends DaemonTestBase {
     }));
     assertFalse(entered.join());
     blocker.close();
+  }
+
+  @Test
+  void taskThatAWorkerRunsWhileItWaitsForAFutureIsAnotherOwner() throws InterruptedException {
+    try (ForkJoinPool pool = poolWithoutSpareWorkers()) {
+      pool.submit(() -> client.withLock("k", lock -> {
+        Thread holder = Thread.currentThread();
+        FencedLock view = client.asFencedLock("k");
+        CompletableFuture.runAsync(() -> {
+          assertEquals(holder, Thread.currentThread());
+          assertFalse(view.isHeldByCurrentThread());
+          assertFalse(view.tryLock());
+          assertThrows(SelfWaitException.class, view::lock);
+          assertDoesNotThrow(() -> client.withLock("other", outer -> client.withLock("other", HeldLock::token)));
+        }, pool).join();
+        assertTrue(view.isHeldByCurrentThread());
+        return client.withLock("k", HeldLock::token);
+      })).join();
+    }
+    assertTrue(daemon.isFree("k"));
+  }
+
+  @Test
+  void workerWaitsForALockEvenIfItsPoolCannotReplaceIt() {
+    HeldLock blocker = client.acquireAsync("k", DEFAULTS).join();
+    try (ForkJoinPool pool = poolWithoutSpareWorkers()) {
+      pool.submit(() -> {
+        assertThrows(LockBusyException.class, () -> client.acquire("k", DEFAULTS.withWait(Duration.ofMillis(200))));
+        blocker.close();
+        return client.lead("k", "value", HeldLock::token);
+      }).join();
+    }
+    assertTrue(daemon.isFree("k"));
+  }
+
+  private static ForkJoinPool poolWithoutSpareWorkers() {
+    return new ForkJoinPool(
+        1, ForkJoinPool.defaultForkJoinWorkerThreadFactory, null, false, 0, 1, 1, null, 60, TimeUnit.SECONDS);
   }
 
   @Test

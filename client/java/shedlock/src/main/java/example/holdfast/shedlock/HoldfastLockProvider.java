@@ -14,6 +14,7 @@ import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import net.javacrumbs.shedlock.core.AbstractSimpleLock;
 import net.javacrumbs.shedlock.core.ClockProvider;
@@ -70,6 +71,10 @@ public final class HoldfastLockProvider implements ExtensibleLockProvider {
         granted.completeExceptionally(failure);
       }
     });
+    // In join, a ForkJoinPool worker would run other tasks, or fail if its pool is full.
+    Semaphore answered = new Semaphore(0);
+    granted.whenComplete((_, _) -> answered.release());
+    answered.acquireUninterruptibly();
     try {
       return Optional.of(new TimedLock(configuration, granted.join(), scope, fitsStore));
     } catch (CompletionException e) {

@@ -10,6 +10,9 @@ import example.holdfast.DaemonTestBase;
 import java.io.IOException;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ForkJoinPool;
+import java.util.concurrent.TimeUnit;
 import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.SimpleLock;
 import org.junit.jupiter.api.Test;
@@ -32,6 +35,18 @@ class TaskProtectionTest extends DaemonTestBase {
     assertFalse(daemon.isFreeWithin("job", Duration.ofMillis(200)));
     extended.unlock();
     assertTrue(daemon.isFree("job"));
+  }
+
+  @Test
+  void poolWorkerRunsNoOtherTaskWhileItWaitsForTheLock() {
+    try (ForkJoinPool pool = new ForkJoinPool(
+        1, ForkJoinPool.defaultForkJoinWorkerThreadFactory, null, false, 0, 1, 1, null, 60, TimeUnit.SECONDS)) {
+      pool.submit(() -> {
+        CompletableFuture<Void> other = CompletableFuture.runAsync(() -> { }, pool);
+        lock(HOUR, Duration.ZERO).unlock();
+        assertFalse(other.isDone());
+      }).join();
+    }
   }
 
   @Test
