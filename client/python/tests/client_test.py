@@ -250,6 +250,24 @@ def test_a_lock_stays_held_if_its_exit_stack_gives_it_up(client, key, method):
     asyncio.run(main())
 
 
+def test_each_exit_stack_releases_its_own_permit(client, key):
+    semaphore = client.semaphore(key, 2)
+    with contextlib.ExitStack() as first, contextlib.ExitStack() as second:
+        permits = first.enter_context(semaphore), second.enter_context(semaphore)
+        first.close()
+        assert [permit.held for permit in permits] == [False, True]
+
+    async def main():
+        async with holdfast.aio.Client(connect_timeout=30) as other:
+            semaphore = other.semaphore(key, 2)
+            async with contextlib.AsyncExitStack() as first, contextlib.AsyncExitStack() as second:
+                permits = await first.enter_async_context(semaphore), await second.enter_async_context(semaphore)
+                await first.aclose()
+                assert [permit.held for permit in permits] == [False, True]
+
+    asyncio.run(main())
+
+
 @pytest.mark.parametrize("kind", [holdfast.aio.Lock, holdfast.aio.LockScope])
 def test_the_asyncio_exits_are_coroutine_functions_for_mocks_and_exit_stacks(key, kind):
     async def main():

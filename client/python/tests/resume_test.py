@@ -111,6 +111,40 @@ def test_a_multiprocessing_child_releases_once_its_threads_and_children_have_end
     assert is_free(key, wait=10)
 
 
+@pytest.mark.parametrize("method", ["fork", "forkserver", "spawn"])
+def test_a_multiprocessing_child_releases_if_its_module_has_used_the_client(key, tmp_path, method):
+    script = tmp_path / "script.py"
+    script.write_text(
+        textwrap.dedent(f"""
+            import multiprocessing, holdfast
+            client = holdfast.Client(reconnect_grace=600, connect_timeout=30)
+            client.inspect({key!r})
+            def work():
+                global lock
+                lock = client.acquire({key!r}, lease=60)
+                multiprocessing.get_logger()  # makes the exit hook of multiprocessing run first
+            if __name__ == "__main__":
+                multiprocessing.set_forkserver_preload(["holdfast"])
+                multiprocessing.get_context({method!r}).Process(target=work).start()
+        """)
+    )
+    subprocess.run([sys.executable, script], check=True, timeout=60)
+    assert is_free(key, wait=10)
+
+
+def test_the_main_process_releases_once_its_children_have_ended(key):
+    ran = python(f"""
+        import multiprocessing.pool, time, holdfast
+        def outlive():
+            time.sleep(1)  # an early release would have happened by now
+            print(holdfast.Client(connect_timeout=30).inspect({key!r}).locked)
+        lock = holdfast.Client(reconnect_grace=600, connect_timeout=30).acquire({key!r}, lease=60)
+        multiprocessing.get_context("fork").Process(target=outlive).start()
+    """)
+    assert ran.stdout == "True\n"
+    assert is_free(key, wait=10)
+
+
 def test_stopping_a_test_server_loses_the_locks_of_other_clients():
     with Server(binary=BINARY) as server, holdfast.Client(server.address, ttl=60) as client:
         lock = client.acquire("k", lease=60)

@@ -4,6 +4,7 @@
 import atexit
 import copy
 import functools
+import operator
 import sys
 from collections.abc import Sequence
 from typing import Unpack
@@ -45,24 +46,29 @@ def _close_all() -> None:
     run_blocking(_close(brokers))
 
 
-def _close_with_child() -> bool:
-    """In a `multiprocessing` child, closes the clients once its own children have ended. False in other processes."""
-    if (util := sys.modules.get("multiprocessing.util")) and sys.modules["multiprocessing"].parent_process():
-        util.Finalize(None, _close_all, exitpriority=-sys.maxsize)
-        return True
-    return False
+def _close_after_children() -> None:
+    """Makes the close the last step of the exit hook of `multiprocessing`, which first waits for the children."""
+    sys.modules["multiprocessing.util"].Finalize(None, _close_all, exitpriority=-sys.maxsize)
 
 
 @atexit.register
 def _close_at_exit() -> None:
-    if not _close_with_child():
+    util = sys.modules.get("multiprocessing.util")
+    if util and not util.is_exiting() and (util.process.parent_process() or util.process.active_children()):
+        _close_after_children()
+    else:
         _close_all()
 
 
 @functools.cache
 def _hook_child_exit(_process: tuple[int, int]) -> None:
     """A forked `multiprocessing` child drops the exit hooks that it has inherited."""
-    _close_with_child()
+    if not (util := sys.modules.get("multiprocessing.util")):
+        return
+    if util.process.parent_process():
+        _close_after_children()
+    else:  # it may be a child that is still importing its main module
+        util.register_after_fork(_close_after_children, operator.call)
 
 
 def _check_nested(claim: Claim, broker: Broker) -> None:

@@ -6,27 +6,35 @@ A signal handler can raise on the first instruction of `__exit__`, before any `t
 """
 
 import functools
+import itertools
 import opcode
 import sys
+import traceback
 import weakref
 from collections.abc import Callable
+from contextlib import AsyncExitStack, ExitStack
+from types import FrameType
 from typing import Any, cast
 
 from . import _host
 from ._chain import current_holder
 from ._handle import Handle
 
+#: Like the statement, these look the exit up before they enter.
+_STACK_ENTRIES = (ExitStack.enter_context.__code__, AsyncExitStack.enter_async_context.__code__)
+
 
 class Statement:
-    """One execution of a `with` statement."""
+    """One execution of a `with` statement, or one entry of an `ExitStack`."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, always_exits: bool) -> None:
+        self._always_exits = always_exits  # a stack may drop its exits on purpose, with `pop_all`
         self.lock: Handle | None = None
         self.exit: Callable[[], Any] = lambda: None  # a weak reference
 
     @staticmethod
     def entering(manager: Any) -> Statement | None:
-        """The statement that is about to call `__enter__`. There is none with `ExitStack` or a direct call."""
+        """The statement that is about to call `__enter__`. There is none with a direct call."""
         statement: Statement | None = manager._statements.pop(_host.thread_id(), None)
         return statement if statement and statement.exit() else None
 
@@ -34,7 +42,8 @@ class Statement:
         # The bound exit owns the reference to itself. So the collector does not call back if it finds the block in
         # a suspended generator, whose clean-up has yet to run under the lock.
         self.lock, bound = lock, self.exit()
-        bound.guard = weakref.ref(bound, lambda _: release())
+        if self._always_exits:
+            bound.guard = weakref.ref(bound, lambda _: release())
 
     def finish(self, manager: Any) -> None:
         self.lock = None
@@ -44,16 +53,21 @@ class Statement:
             del manager._statements[_host.thread_id()]
 
 
+def _is_stack_entry(caller: FrameType) -> bool:
+    """The stack's lookup goes through two helper functions."""
+    return any(frame.f_code in _STACK_ENTRIES for frame, _ in itertools.islice(traceback.walk_stack(caller), 3))
+
+
 class _GuardedExit:
     def __init__(self, function: Callable[..., object]) -> None:
         self.__wrapped__ = function  # unittest.mock looks there for a coroutine function
 
     def __get__(self, manager: Any, owner: type | None = None) -> Callable[..., object]:
-        # An ExitStack also looks the exit up before it enters, but may drop it on purpose, with `pop_all`.
         caller = sys._getframe(1)
-        if manager is None or opcode.opname[caller.f_code.co_code[caller.f_lasti]] != "LOAD_SPECIAL":
+        is_with = opcode.opname[caller.f_code.co_code[caller.f_lasti]] == "LOAD_SPECIAL"
+        if manager is None or not (is_with or _is_stack_entry(caller)):
             return cast(Callable[..., object], self.__wrapped__.__get__(manager, owner))
-        statement = manager._statements[_host.thread_id()] = Statement()
+        statement = manager._statements[_host.thread_id()] = Statement(always_exits=is_with)
         bound = functools.partial(self.__wrapped__, manager, statement=statement)
         statement.exit = weakref.ref(bound)
         return bound
