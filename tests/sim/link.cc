@@ -7,7 +7,7 @@
 
 namespace holdfast::sim {
 
-void Pipe::Send(World::Action on_arrival) {
+void Pipe::Send(World::Action&& on_arrival) {
   World& world = link_.world_;
   const Nanos delay =
       world.Between(0, link_.max_delay_) + (world.now() < link_.slow_until_ ? link_.slow_by_ : 0);
@@ -37,7 +37,7 @@ void Link::Disturb() {
   (world_.Chance(0.6) ? socket.requests() : socket.responses()).Stall(world_.Millis(50, 1500));
 }
 
-void Connection::Send(Pipe& pipe, Side& to, World::Action on_arrival) {
+void Connection::Send(Pipe& pipe, Side& to, World::Action&& on_arrival) {
   if (dead_ || to.closed || to.process == nullptr) return;
   pipe.Send([this, &to, on_arrival = std::move(on_arrival)]() mutable {
     if (dead_) return;

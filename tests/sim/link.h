@@ -20,7 +20,7 @@ class Pipe {
  public:
   explicit Pipe(Link* link) : link_(*link) {}
 
-  void Send(World::Action on_arrival);
+  void Send(World::Action&& on_arrival);
   // What is sent from now on arrives after that time at the earliest.
   void Stall(Nanos time);
 
@@ -97,8 +97,8 @@ class Connection final : public Socket {
 
   explicit Connection(Link* link) : Socket(link), world_(link->world()) {}
 
-  void ToDaemon(World::Action on_arrival) { Send(requests(), daemon, std::move(on_arrival)); }
-  void ToClient(World::Action on_arrival) { Send(responses(), client, std::move(on_arrival)); }
+  void ToDaemon(World::Action&& on_arrival) { Send(requests(), daemon, std::move(on_arrival)); }
+  void ToClient(World::Action&& on_arrival) { Send(responses(), client, std::move(on_arrival)); }
   // That side closes it. The other one notices after the data that is in flight.
   void CloseByClient();
   void CloseByDaemon();
@@ -114,7 +114,7 @@ class Connection final : public Socket {
   Side daemon;
 
  private:
-  void Send(Pipe& pipe, Side& to, World::Action on_arrival);
+  void Send(Pipe& pipe, Side& to, World::Action&& on_arrival);
   static void NoticeBreak(Side& side);
 
   World& world_;

@@ -44,7 +44,7 @@ void Process::Run(World::Action&& event) {
   after_event_();
 }
 
-void Process::After(Nanos delay, World::Action event) {
+void Process::After(Nanos delay, World::Action&& event) {
   world_->After(delay, [this, event = std::move(event)]() mutable { Run(std::move(event)); });
 }
 

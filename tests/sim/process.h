@@ -32,7 +32,7 @@ class Process final : public Clock {
   // Runs the event now, or when a freeze ends; never after Kill().
   void Run(World::Action&& event);
   // The same after `delay` of true time.
-  void After(Nanos delay, World::Action event);
+  void After(Nanos delay, World::Action&& event);
   void Freeze(Nanos time);
   void Kill() { alive_ = false; }
   bool alive() const { return alive_; }

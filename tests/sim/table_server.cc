@@ -47,7 +47,7 @@ class TableServer::Client final : public Store, private Socket {
   void OnReclaimed(const ReclaimedOp& op);
   void NoteRelease(const StoreRequest& request, const StoreReply& reply);
   void NotePromise(const StoreRequest& request, const StoreReply& reply);
-  void Respond(World::Action action);
+  void Respond(World::Action&& action);
 
   TableServer& server_;
   World& world_;
@@ -255,7 +255,7 @@ void TableServer::Client::Notify(const StoreEvent& event) {
   Respond([this, event] { listener_->OnStoreEvent(event); });
 }
 
-void TableServer::Client::Respond(World::Action action) {
+void TableServer::Client::Respond(World::Action&& action) {
   if (socket_ == 0 || !process_.alive()) return;
   responses().Send([this, socket = socket_, action = std::move(action)]() mutable {
     if (socket == socket_) process_.Run(std::move(action));

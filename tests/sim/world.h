@@ -29,6 +29,7 @@ uint64_t Setting(const char* variable, uint64_t fallback);
 
 class World {
  public:
+  // clang-tidy 22 reports a double free if a function drops an Action that it took by value.
   using Action = absl::AnyInvocable<void()>;
 
   // With `telling` it keeps a story of what happened, which is slow.
