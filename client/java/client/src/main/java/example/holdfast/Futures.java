@@ -11,6 +11,7 @@ import java.util.concurrent.CompletionStage;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Flow;
 import java.util.concurrent.Future;
+import java.util.concurrent.Semaphore;
 import java.util.stream.Stream;
 
 /** Blocking waits that throw a failure as it is, with the caller's stack trace. */
@@ -44,15 +45,13 @@ final class Futures {
 
   /** Waits without interruption. */
   static <T> T join(CompletableFuture<T> future) {
-    boolean interrupted = false;
-    while (!future.isDone()) {
-      try {
-        awaitCompletion(future);
-      } catch (InterruptedException e) {
-        interrupted = true;
-      }
-    }
-    if (interrupted) {
+    try {
+      awaitCompletion(future);
+    } catch (InterruptedException e) {
+      // A stopped pool interrupts each wait that it knows of, and it does not know of a semaphore.
+      Semaphore completion = new Semaphore(0);
+      future.whenComplete((_, _) -> completion.release());
+      completion.acquireUninterruptibly();
       Thread.currentThread().interrupt();
     }
     try {

@@ -56,10 +56,13 @@ final class ThreadLocks {
     return locks;
   }
 
-  /** Fails if a blocking acquire would wait for a task that cannot go on until the caller has returned. */
+  /** Fails if a blocking acquire would wait without limit for a task that cannot go on until the caller has returned. */
   void checkNotSuspended(List<String> keys, LockOptions options) {
-    for (ThreadLocks other = suspended; other != null && options.waitNanos > 0; other = other.suspended) {
-      for (HeldLock lock : other.reenterable(keys)) {
+    if (options.waitNanos < BootClock.FOREVER) {
+      return;
+    }
+    for (ThreadLocks other = suspended; other != null; other = other.suspended) {
+      for (HeldLock lock : other.releasedOnlyHere(keys)) {
         Mode held = lock.request.terms().getMode();
         boolean shares = held == options.template.getMode() && (held == Mode.MODE_SHARED || held == Mode.MODE_PERMIT);
         if (!shares && lock.isHeld() && !lock.owner().equals(options.template.getOwner())) {
@@ -146,6 +149,14 @@ final class ThreadLocks {
       }
     }
     return locks;
+  }
+
+  /** Leaves out plain locks without reentry, which may have been handed to another thread. */
+  private List<HeldLock> releasedOnlyHere(List<String> keys) {
+    return keys.stream().flatMap(key -> entries(key).stream())
+        .filter(entry -> entry.reentrant || entry.lock.request.scoped())
+        .map(Entry::lock)
+        .toList();
   }
 
   /** The locks on the key that have neither been released nor expired. */

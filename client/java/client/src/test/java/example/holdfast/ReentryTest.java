@@ -71,12 +71,43 @@ class ReentryTest extends DaemonTestBase {
           assertEquals(holder, Thread.currentThread());
           assertFalse(view.isHeldByCurrentThread());
           assertFalse(view.tryLock());
+          assertFalse(assertDoesNotThrow(() -> view.tryLock(10, TimeUnit.MILLISECONDS)));
           assertThrows(SelfWaitException.class, view::lock);
           assertDoesNotThrow(() -> client.withLock("other", outer -> client.withLock("other", HeldLock::token)));
         }, pool).join();
         assertTrue(view.isHeldByCurrentThread());
         return client.withLock("k", HeldLock::token);
       })).join();
+    }
+    assertTrue(daemon.isFree("k"));
+  }
+
+  @Test
+  void taskThatAWorkerRunsWhileItWaitsDoesNotWaitForANonReentrantLockBeneathIt() {
+    try (ForkJoinPool pool = poolWithoutSpareWorkers()) {
+      pool.submit(() -> client.withLock("k", DEFAULTS.withoutReentry(), lock -> CompletableFuture.runAsync(
+          () -> assertThrows(SelfWaitException.class, () -> client.acquire("k")), pool).join())).join();
+    }
+  }
+
+  @Test
+  void workerOfAStoppedPoolWaitsForALockWithoutSpinning() throws InterruptedException {
+    HeldLock blocker = client.acquireAsync("k", DEFAULTS).join();
+    CompletableFuture<Thread> worker = new CompletableFuture<>();
+    try (ForkJoinPool pool = new ForkJoinPool(1)) {
+      pool.execute(() -> {
+        pool.shutdownNow();
+        worker.complete(Thread.currentThread());
+        client.asLock("k").lock();
+        client.asLock("k").unlock();
+      });
+      long deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(20);
+      Thread.State state;
+      while ((state = worker.join().getState()) != Thread.State.WAITING && System.nanoTime() < deadline) {
+        Thread.sleep(10);
+      }
+      blocker.close();
+      assertEquals(Thread.State.WAITING, state);
     }
     assertTrue(daemon.isFree("k"));
   }
