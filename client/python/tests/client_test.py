@@ -250,6 +250,16 @@ def test_a_lock_stays_held_if_its_exit_stack_gives_it_up(client, key, method):
     asyncio.run(main())
 
 
+def test_a_direct_exit_releases_the_permit_that_a_stack_gave_up(client, key):
+    semaphore = client.semaphore(key, 2)
+    with semaphore as outer:
+        with contextlib.ExitStack() as stack:
+            inner = stack.enter_context(semaphore)
+            stack.pop_all()
+        semaphore.__exit__(None, None, None)
+        assert (outer.held, inner.held) == (True, False)
+
+
 def test_each_exit_stack_releases_its_own_permit(client, key):
     semaphore = client.semaphore(key, 2)
     with contextlib.ExitStack() as first, contextlib.ExitStack() as second:

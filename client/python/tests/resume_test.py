@@ -132,6 +132,21 @@ def test_a_multiprocessing_child_releases_if_its_module_has_used_the_client(key,
     assert is_free(key, wait=10)
 
 
+def test_a_forked_process_does_not_wait_for_the_children_of_its_parent(key):
+    program = f"""
+        import multiprocessing.pool, os, sys, time, holdfast
+        child = multiprocessing.get_context("fork").Process(target=time.sleep, args=(60,))
+        child.start()
+        if os.fork() == 0:
+            lock = holdfast.Client(reconnect_grace=600, connect_timeout=30).acquire({key!r}, lease=60)
+            sys.exit()  # the exit hook of multiprocessing fails here
+        os.wait()
+        child.kill()
+    """
+    subprocess.run([sys.executable, "-c", textwrap.dedent(program)], check=True, timeout=60)
+    assert is_free(key, wait=10)
+
+
 def test_the_main_process_releases_once_its_children_have_ended(key):
     ran = python(f"""
         import multiprocessing.pool, time, holdfast

@@ -5,6 +5,7 @@ import atexit
 import copy
 import functools
 import operator
+import os
 import sys
 from collections.abc import Sequence
 from typing import Unpack
@@ -54,10 +55,13 @@ def _close_after_children() -> None:
 @atexit.register
 def _close_at_exit() -> None:
     util = sys.modules.get("multiprocessing.util")
-    if util and not util.is_exiting() and (util.process.parent_process() or util.process.active_children()):
-        _close_after_children()
-    else:
-        _close_all()
+    if util and not util.is_exiting():
+        children = util.process.active_children()
+        # Its hook fails on children that were inherited through `os.fork`.
+        if all(child._parent_pid == os.getpid() for child in children) and (children or util.process.parent_process()):
+            _close_after_children()
+            return
+    _close_all()
 
 
 @functools.cache

@@ -28,7 +28,7 @@ class Statement:
     """One execution of a `with` statement, or one entry of an `ExitStack`."""
 
     def __init__(self, *, always_exits: bool) -> None:
-        self._always_exits = always_exits  # a stack may drop its exits on purpose, with `pop_all`
+        self.always_exits = always_exits  # a stack may drop its exits on purpose, with `pop_all`
         self.lock: Handle | None = None
         self.exit: Callable[[], Any] = lambda: None  # a weak reference
 
@@ -42,7 +42,7 @@ class Statement:
         # The bound exit owns the reference to itself. So the collector does not call back if it finds the block in
         # a suspended generator, whose clean-up has yet to run under the lock.
         self.lock, bound = lock, self.exit()
-        if self._always_exits:
+        if self.always_exits:
             bound.guard = weakref.ref(bound, lambda _: release())
 
     def finish(self, manager: Any) -> None:
@@ -83,10 +83,10 @@ class Scope[H: Handle]:
 
     def __init__(self) -> None:
         self._statements: dict[int, object] = {}
-        self._entered: dict[H, object] = {}  # with the holder, if no statement identifies the block
+        self._entered: dict[H, object] = {}  # with the holder, if a direct call may end the block
 
     def _enter(self, lock: H, statement: Statement | None) -> None:
-        self._entered[lock] = None if statement else current_holder()
+        self._entered[lock] = None if statement and statement.always_exits else current_holder()
         if statement:
             statement.guard(lock, lambda: self._leave(lock).release_nowait())
 
