@@ -56,7 +56,7 @@ final class ThreadLocks {
     return locks;
   }
 
-  /** Fails if a blocking acquire would wait without limit for a task that cannot go on until the caller has returned. */
+  /** Fails if an acquire would wait without limit for a task that cannot go on until the caller has returned. */
   void checkNotSuspended(List<String> keys, LockOptions options) {
     if (options.waitNanos < BootClock.FOREVER) {
       return;
