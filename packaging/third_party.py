@@ -34,11 +34,13 @@ class Package:
     licence_texts: Path  # a file or a folder
 
 
-def conda_package(record: dict[str, str]) -> Package:
+def conda_package(record: dict[str, str], by_name: dict[str, dict[str, str]]) -> Package:
     folder = Path(record["extracted_package_dir"])
-    texts = [path for kind in ("info", "share") if (path := folder / kind / "licenses").exists()]
+    # The licence of GCC's static libraries, such as libgcc-devel_linux-64, comes with the shared ones.
+    licensed = Path(by_name.get(record["name"].partition("-devel_")[0], record)["extracted_package_dir"])
+    texts = [path for kind in ("info", "share") if (path := licensed / kind / "licenses").exists()]
     if not texts:
-        sys.exit(f"{folder} has no licence. If conda's cache was cleaned, delete .deps/conda and try again.")
+        sys.exit(f"{licensed} has no licence. If conda's cache was cleaned, delete .deps/conda and try again.")
     recipe = next(path for name in ("rendered_recipe.yaml", "meta.yaml") if (path := folder / "info/recipe" / name).exists())
     url = re.search(r"\burl:[\s-]+(\w+://\S+)", recipe.read_text())
     qualifiers = urlencode({"build": record["build"], "channel": "conda-forge", "subdir": record["subdir"]})
@@ -79,8 +81,9 @@ def packages_of(files: Iterable[Path], root: Path) -> list[Package]:
         unclaimed.difference_update(own)
         return bool(own)
 
-    records = (json.loads(path.read_text()) for path in sorted(root.glob("conda-meta/*.json")))
-    found = [conda_package(record) for record in records if claims(record["files"])]
+    records = [json.loads(path.read_text()) for path in sorted(root.glob("conda-meta/*.json"))]
+    by_name = {record["name"]: record for record in records}
+    found = [conda_package(record, by_name) for record in records if claims(record["files"])]
     for fields in dpkg_records(root):
         lists = (root / f"var/lib/dpkg/info/{fields['Package']}{suffix}.list" for suffix in ("", f":{fields['Architecture']}"))
         if claims(line for path in lists if path.exists() for line in path.read_text().splitlines()):
