@@ -31,7 +31,7 @@ REDIS_LOCKS = {
     "Redisson write lock": ("redisson", "write"),
     "Redisson read lock": ("redisson", "read"),
     "Redisson fair lock": ("redisson", "fair"),
-    "redis-py `Lock`": ("redis_py", "lock"),
+    "redis-py `Lock`, with a `timeout`": ("redis_py", "lock"),
     "redsync, on one server": ("redsync", "lock"),
 }
 KAZOO, ETCDCTL = "ZooKeeper's recipe (kazoo)", "`etcdctl lock`"
