@@ -18,3 +18,9 @@ set_property(TARGET re2::re2 APPEND PROPERTY INTERFACE_LINK_LIBRARIES
   re2 $<TARGET_NAME_IF_EXISTS:absl::absl_check> $<TARGET_NAME_IF_EXISTS:absl::absl_log>)
 set_target_properties(holdfast PROPERTIES LINK_SEARCH_START_STATIC ON LINK_SEARCH_END_STATIC ON SKIP_BUILD_RPATH ON)
 target_compile_definitions(holdfast PRIVATE HOLDFAST_STATIC_CLI)
+
+# conda-forge's libstdc++ refers to these weakly, so the linker would leave them out and a call would crash.
+foreach(name IN ITEMS cond_broadcast cond_destroy cond_signal cond_wait create detach getspecific join key_create key_delete
+                      mutex_lock mutex_unlock once rwlock_rdlock rwlock_unlock rwlock_wrlock setspecific)
+  target_link_options(holdfast PRIVATE LINKER:--undefined=pthread_${name})
+endforeach()
