@@ -3,12 +3,14 @@
 
 import asyncio
 import contextlib
+import gc
 import pickle
 import signal
 import subprocess
 import sys
 import threading
 import time
+import weakref
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
@@ -258,6 +260,27 @@ def test_a_direct_exit_releases_the_permit_that_a_stack_gave_up(client, key):
             stack.pop_all()
         semaphore.__exit__(None, None, None)
         assert (outer.held, inner.held) == (True, False)
+
+
+def test_a_direct_exit_in_another_job_leaves_the_permit_of_a_stack(client, key):
+    semaphore = client.semaphore(key, 2)
+    with contextlib.ExitStack() as stack, ThreadPoolExecutor(1) as pool:
+        stacked = stack.enter_context(semaphore)
+        direct = pool.submit(semaphore.__enter__).result()
+        pool.submit(semaphore.__exit__, None, None, None).result()
+        assert (stacked.held, direct.held) == (True, False)
+
+
+def test_a_semaphore_forgets_released_permits_that_a_stack_gave_up(client, key):
+    semaphore, permits = client.semaphore(key, 2), weakref.WeakSet()
+    for _ in range(10):
+        with contextlib.ExitStack() as stack:
+            permit = stack.enter_context(semaphore)
+            stack.pop_all()
+        permit.release()
+        permits.add(permit)
+    gc.collect()
+    assert set(permits) == {permit}
 
 
 def test_each_exit_stack_releases_its_own_permit(client, key):

@@ -239,6 +239,23 @@ def test_green_threads_wait_cooperatively_and_cannot_delay_heartbeats(key, libra
     )
 
 
+@pytest.mark.parametrize("library", PATCHES)
+def test_a_direct_exit_releases_the_permit_of_its_own_greenlet(key, library):
+    python(
+        PATCHES[library],
+        f"""
+        import holdfast, threading
+        semaphore, others = holdfast.Client().semaphore({key!r}, 2), []
+        own = semaphore.__enter__()
+        thread = threading.Thread(target=lambda: others.append(semaphore.__enter__()))
+        thread.start()
+        thread.join()
+        semaphore.__exit__(None, None, None)
+        assert (own.held, others[0].held) == (False, True)
+        """,
+    )
+
+
 @pytest.mark.skipif(sys.platform != "linux", reason="counts threads and descriptors in /proc")
 @pytest.mark.parametrize(
     "patch", ["", "import gevent.monkey; gevent.monkey.patch_all()", "import eventlet; eventlet.monkey_patch()"]

@@ -12,6 +12,7 @@ import os
 import socket
 import sys
 import threading
+import weakref
 from collections import deque
 from collections.abc import Callable
 from typing import Any
@@ -160,6 +161,11 @@ def _patched() -> str:
     if (patcher := sys.modules.get("eventlet.patcher")) and patcher.is_monkey_patched("socket"):
         return "eventlet"
     return ""
+
+
+def green_thread() -> object:
+    """Identifies the calling greenlet under gevent or eventlet, without keeping it alive. Otherwise None."""
+    return weakref.ref(sys.modules["greenlet"].getcurrent()) if _patched() else None
 
 
 def threads() -> Threads:

@@ -78,17 +78,36 @@ def guarded[F: Callable[..., object]](function: F) -> F:
     return cast(F, _GuardedExit(function))
 
 
+def _caller() -> object:
+    return current_holder(), _host.green_thread()
+
+
+def _claim_on_exit(statement: Statement | None) -> int:
+    """How surely a block has an exit of its own: 0 if it has none, 1 in a stack, 2 in a `with` statement."""
+    if statement is None:
+        return 0
+    return 2 if statement.always_exits else 1 if statement.exit() else 0
+
+
 class Scope[H: Handle]:
     """Lets threads and tasks share, reuse and nest the object that `client.lock()` returns."""
 
     def __init__(self) -> None:
         self._statements: dict[int, object] = {}
-        self._entered: dict[H, object] = {}  # with the holder, if a direct call may end the block
+        self._entered: dict[H, tuple[Statement | None, object]] = {}  # with the caller, unless it is a `with` statement
 
     def _enter(self, lock: H, statement: Statement | None) -> None:
-        self._entered[lock] = None if statement and statement.always_exits else current_holder()
+        self._entered[lock] = statement, None if statement and statement.always_exits else _caller()
         if statement:
             statement.guard(lock, lambda: self._leave(lock).release_nowait())
+            if not statement.always_exits:
+                self._forget_dropped()
+
+    def _forget_dropped(self) -> None:
+        """No exit will come for a lock that a stack gave up and that the application has released."""
+        for lock, (statement, _) in self._entered.copy().items():
+            if statement and not statement.exit() and lock._claim.released:
+                self._leave(lock)
 
     def _leave(self, lock: H) -> H:
         self._entered.pop(lock, None)
@@ -97,10 +116,12 @@ class Scope[H: Handle]:
     def _exiting(self, statement: Statement | None) -> H:
         if statement and statement.lock:
             return self._leave(cast(H, statement.lock))
-        holder, entered = current_holder(), self._entered.copy()
-        own = [lock for lock, other in entered.items() if other == holder]
-        # Frameworks may leave a block in another thread or task.
-        others = [lock for lock, other in entered.items() if other is not None] or list(entered)
-        if not others:
+        caller, entered = _caller(), self._entered.copy()
+        if not entered:
             raise RuntimeError("the lock's block was not entered")
-        return self._leave(own[-1] if own else others[0])
+        claims = {lock: _claim_on_exit(block) for lock, (block, _) in entered.items()}
+        weakest = min(claims.values())
+        candidates = [lock for lock, claim in claims.items() if claim == weakest]
+        own = [lock for lock in candidates if entered[lock][1] == caller]
+        # Frameworks may leave a block in another thread or task.
+        return self._leave(own[-1] if own else candidates[0])
