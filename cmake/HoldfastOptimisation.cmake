@@ -14,7 +14,7 @@ set(HOLDFAST_COLD_CODE
   "proto/(grpc|stubs|holdfast/v1/admin)")
 
 # -O2 implies these options, and GCC rejects a precompiled header if they differ.
-if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
+if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64 AND CMAKE_CXX_FLAGS_RELWITHDEBINFO MATCHES -O2)
   set(HOLDFAST_IMPLIED_BY_O2 -munroll-only-small-loops -mvzeroupper)
 endif()
 
