@@ -3,14 +3,12 @@
 
 import asyncio
 import contextlib
-import gc
 import pickle
 import signal
 import subprocess
 import sys
 import threading
 import time
-import weakref
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
@@ -271,16 +269,68 @@ def test_a_direct_exit_in_another_job_leaves_the_permit_of_a_stack(client, key):
         assert (stacked.held, direct.held) == (True, False)
 
 
-def test_a_semaphore_forgets_released_permits_that_a_stack_gave_up(client, key):
-    semaphore, permits = client.semaphore(key, 2), weakref.WeakSet()
-    for _ in range(10):
+def test_a_direct_exit_after_an_early_release_leaves_the_next_holder(client, key):
+    scope = client.lock(key, wait=20)
+
+    def enter():
         with contextlib.ExitStack() as stack:
-            permit = stack.enter_context(semaphore)
+            lock = stack.enter_context(scope)
             stack.pop_all()
-        permit.release()
-        permits.add(permit)
-    gc.collect()
-    assert set(permits) == {permit}
+        return lock
+
+    enter().release()
+    with ThreadPoolExecutor(1) as pool:
+        following = pool.submit(enter).result()
+    scope.__exit__(None, None, None)
+    assert following.held
+
+
+def test_a_direct_exit_prefers_its_own_stack_to_another_job(client, key):
+    semaphore = client.semaphore(key, 2)
+    with contextlib.ExitStack() as stack, ThreadPoolExecutor(1) as pool:
+        other = pool.submit(semaphore.__enter__).result()
+        own = stack.enter_context(semaphore)
+        semaphore.__exit__(None, None, None)
+        assert (own.held, other.held) == (False, True)
+
+
+def test_a_block_that_was_left_early_leaves_the_next_holder(client, key):
+    scope = client.lock(key, wait=20)
+    with contextlib.ExitStack() as stack, ThreadPoolExecutor(1) as pool:
+        stack.enter_context(scope)
+        scope.__exit__(None, None, None)
+        following = pool.submit(scope.__enter__).result()
+    assert following.held
+
+
+def test_a_block_releases_a_lock_that_was_left_and_entered_again(client, key):
+    scope = client.lock(key)
+    with scope:
+        scope.__exit__(None, None, None)
+        again = scope.__enter__()
+    assert not again.held
+    with contextlib.ExitStack() as stack:
+        stack.enter_context(scope)
+        scope.__exit__(None, None, None)
+        again = scope.__enter__()
+    assert not again.held
+
+
+def test_a_with_statement_on_a_proxy_releases_its_own_permit(client, key):
+    semaphore = client.semaphore(key, 2)
+
+    class Proxy:
+        __enter__ = property(lambda _: semaphore.__enter__)
+        __exit__ = property(lambda _: semaphore.__exit__)
+
+    def block():
+        with Proxy() as permit:
+            yield permit
+
+    first, second = block(), block()
+    permits = next(first), next(second)
+    first.close()
+    assert [permit.held for permit in permits] == [False, True]
 
 
 def test_each_exit_stack_releases_its_own_permit(client, key):

@@ -240,18 +240,23 @@ def test_green_threads_wait_cooperatively_and_cannot_delay_heartbeats(key, libra
 
 
 @pytest.mark.parametrize("library", PATCHES)
-def test_a_direct_exit_releases_the_permit_of_its_own_greenlet(key, library):
+def test_a_direct_exit_releases_the_permit_of_its_own_greenlet_or_else_the_latest(key, library):
     python(
         PATCHES[library],
         f"""
         import holdfast, threading
-        semaphore, others = holdfast.Client().semaphore({key!r}, 2), []
-        own = semaphore.__enter__()
-        thread = threading.Thread(target=lambda: others.append(semaphore.__enter__()))
-        thread.start()
-        thread.join()
+        semaphore, permits = holdfast.Client().semaphore({key!r}, 3), []
+        def elsewhere(action):
+            thread = threading.Thread(target=action)
+            thread.start()
+            thread.join()
+        permits.append(semaphore.__enter__())
+        for _ in range(2):
+            elsewhere(lambda: permits.append(semaphore.__enter__()))
+        elsewhere(lambda: semaphore.__exit__(None, None, None))
+        assert [permit.held for permit in permits] == [True, True, False]
         semaphore.__exit__(None, None, None)
-        assert (own.held, others[0].held) == (False, True)
+        assert [permit.held for permit in permits] == [False, True, False]
         """,
     )
 

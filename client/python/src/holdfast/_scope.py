@@ -14,7 +14,7 @@ import weakref
 from collections.abc import Callable
 from contextlib import AsyncExitStack, ExitStack
 from types import FrameType
-from typing import Any, cast
+from typing import Any, NamedTuple, cast
 
 from . import _host
 from ._chain import current_holder
@@ -53,6 +53,12 @@ class Statement:
             del manager._statements[_host.thread_id()]
 
 
+def _is_with_statement(caller: FrameType) -> bool:
+    """The statement's lookup may go through proxies, such as Werkzeug's `LocalProxy`."""
+    frames = itertools.islice(traceback.walk_stack(caller), 6)
+    return any(opcode.opname[frame.f_code.co_code[frame.f_lasti]] == "LOAD_SPECIAL" for frame, _ in frames)
+
+
 def _is_stack_entry(caller: FrameType) -> bool:
     """The stack's lookup goes through two helper functions."""
     return any(frame.f_code in _STACK_ENTRIES for frame, _ in itertools.islice(traceback.walk_stack(caller), 3))
@@ -64,7 +70,7 @@ class _GuardedExit:
 
     def __get__(self, manager: Any, owner: type | None = None) -> Callable[..., object]:
         caller = sys._getframe(1)
-        is_with = opcode.opname[caller.f_code.co_code[caller.f_lasti]] == "LOAD_SPECIAL"
+        is_with = _is_with_statement(caller)
         if manager is None or not (is_with or _is_stack_entry(caller)):
             return cast(Callable[..., object], self.__wrapped__.__get__(manager, owner))
         statement = manager._statements[_host.thread_id()] = Statement(always_exits=is_with)
@@ -78,15 +84,17 @@ def guarded[F: Callable[..., object]](function: F) -> F:
     return cast(F, _GuardedExit(function))
 
 
-def _caller() -> object:
-    return current_holder(), _host.green_thread()
+class _Entry(NamedTuple):
+    """A block that a direct call of the exit may end."""
 
+    holder: object
+    green_thread: object
+    stacked: Statement | None
 
-def _claim_on_exit(statement: Statement | None) -> int:
-    """How surely a block has an exit of its own: 0 if it has none, 1 in a stack, 2 in a `with` statement."""
-    if statement is None:
-        return 0
-    return 2 if statement.always_exits else 1 if statement.exit() else 0
+    @property
+    def has_exit(self) -> bool:
+        """Whether a stack still has the block's exit."""
+        return bool(self.stacked and self.stacked.exit())
 
 
 class Scope[H: Handle]:
@@ -94,34 +102,31 @@ class Scope[H: Handle]:
 
     def __init__(self) -> None:
         self._statements: dict[int, object] = {}
-        self._entered: dict[H, tuple[Statement | None, object]] = {}  # with the caller, unless it is a `with` statement
+        # None for a `with` statement. A released lock stays until its exit, which would otherwise end another block.
+        self._entered: dict[H, _Entry | None] = {}
 
     def _enter(self, lock: H, statement: Statement | None) -> None:
-        self._entered[lock] = statement, None if statement and statement.always_exits else _caller()
+        is_with = statement and statement.always_exits
+        self._entered[lock] = None if is_with else _Entry(current_holder(), _host.green_thread(), statement)
         if statement:
             statement.guard(lock, lambda: self._leave(lock).release_nowait())
-            if not statement.always_exits:
-                self._forget_dropped()
-
-    def _forget_dropped(self) -> None:
-        """No exit will come for a lock that a stack gave up and that the application has released."""
-        for lock, (statement, _) in self._entered.copy().items():
-            if statement and not statement.exit() and lock._claim.released:
-                self._leave(lock)
 
     def _leave(self, lock: H) -> H:
         self._entered.pop(lock, None)
         return lock
 
     def _exiting(self, statement: Statement | None) -> H:
-        if statement and statement.lock:
-            return self._leave(cast(H, statement.lock))
-        caller, entered = _caller(), self._entered.copy()
+        paired = cast("H | None", statement and statement.lock)
+        if paired and paired in self._entered:
+            return self._leave(paired)
+        holder, green_thread, entered = current_holder(), _host.green_thread(), self._entered.copy()
+        entries = {lock: entry for lock, entry in entered.items() if entry}
+        of_holder = [lock for lock in reversed(entries) if entries[lock].holder == holder]
+        own = [lock for lock in of_holder if entries[lock].green_thread == green_thread]
+        if paired:  # a direct call has left the block, and may have entered it again
+            return self._leave(next((lock for lock in own if not entries[lock].has_exit), paired))
         if not entered:
             raise RuntimeError("the lock's block was not entered")
-        claims = {lock: _claim_on_exit(block) for lock, (block, _) in entered.items()}
-        weakest = min(claims.values())
-        candidates = [lock for lock, claim in claims.items() if claim == weakest]
-        own = [lock for lock in candidates if entered[lock][1] == caller]
         # Frameworks may leave a block in another thread or task.
-        return self._leave(own[-1] if own else candidates[0])
+        others = sorted(of_holder or entries, key=lambda lock: entries[lock].has_exit)
+        return self._leave(next(iter(own or others or entered)))
