@@ -316,7 +316,37 @@ def test_a_block_releases_a_lock_that_was_left_and_entered_again(client, key):
     assert not again.held
 
 
-def test_a_with_statement_on_a_proxy_releases_its_own_permit(client, key):
+def test_a_direct_exit_prefers_its_direct_entry_to_a_later_stack(client, key):
+    semaphore = client.semaphore(key, 2)
+    direct = semaphore.__enter__()
+    with contextlib.ExitStack() as stack:
+        stacked = stack.enter_context(semaphore)
+        semaphore.__exit__(None, None, None)
+        assert (direct.held, stacked.held) == (False, True)
+
+
+def test_an_exit_that_is_looked_up_first_releases_its_own_permit(client, key):
+    """Compilers such as Cython expand a `with` statement in this way."""
+    semaphore = client.semaphore(key, 2)
+    blocks = [(semaphore.__exit__, semaphore.__enter__()) for _ in range(2)]
+    blocks[0][0](None, None, None)
+    assert [permit.held for _, permit in blocks] == [False, True]
+
+
+def test_an_exit_that_is_looked_up_late_leaves_the_permit_of_the_next_task(key):
+    async def main():
+        async with holdfast.aio.Client(connect_timeout=30) as client:
+            semaphore = client.semaphore(key, 2)
+            own, leave = await semaphore.__aenter__(), semaphore.__aexit__
+            other = await asyncio.create_task(semaphore.__aenter__())
+            await leave(None, None, None)
+            assert (own.held, other.held) == (False, True)
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("stacked", [False, True])
+def test_a_block_on_a_proxy_releases_its_own_permit(client, key, stacked):
     semaphore = client.semaphore(key, 2)
 
     class Proxy:
@@ -324,8 +354,8 @@ def test_a_with_statement_on_a_proxy_releases_its_own_permit(client, key):
         __exit__ = property(lambda _: semaphore.__exit__)
 
     def block():
-        with Proxy() as permit:
-            yield permit
+        with contextlib.ExitStack() if stacked else Proxy() as entered:
+            yield entered.enter_context(Proxy()) if stacked else entered
 
     first, second = block(), block()
     permits = next(first), next(second)

@@ -5,15 +5,14 @@ A signal handler can raise on the first instruction of `__exit__`, before any `t
 `__exit__` up before it calls `__enter__`, and holds the only reference to the result until the block has ended.
 """
 
+import contextlib
 import functools
 import itertools
-import opcode
 import sys
 import traceback
 import weakref
 from collections.abc import Callable
-from contextlib import AsyncExitStack, ExitStack
-from types import FrameType
+from types import CodeType
 from typing import Any, NamedTuple, cast
 
 from . import _host
@@ -21,7 +20,7 @@ from ._chain import current_holder
 from ._handle import Handle
 
 #: Like the statement, these look the exit up before they enter.
-_STACK_ENTRIES = (ExitStack.enter_context.__code__, AsyncExitStack.enter_async_context.__code__)
+_STACK_ENTRIES = (contextlib.ExitStack.enter_context.__code__, contextlib.AsyncExitStack.enter_async_context.__code__)
 
 
 class Statement:
@@ -31,12 +30,15 @@ class Statement:
         self.always_exits = always_exits  # a stack may drop its exits on purpose, with `pop_all`
         self.lock: Handle | None = None
         self.exit: Callable[[], Any] = lambda: None  # a weak reference
+        self._caller = current_holder(), _host.green_thread()
 
     @staticmethod
     def entering(manager: Any) -> Statement | None:
         """The statement that is about to call `__enter__`. There is none with a direct call."""
         statement: Statement | None = manager._statements.pop(_host.thread_id(), None)
-        return statement if statement and statement.exit() else None
+        if statement and statement.exit() and statement._caller == (current_holder(), _host.green_thread()):
+            return statement
+        return None
 
     def guard(self, lock: Handle, release: Callable[[], object]) -> None:
         # The bound exit owns the reference to itself. So the collector does not call back if it finds the block in
@@ -53,15 +55,12 @@ class Statement:
             del manager._statements[_host.thread_id()]
 
 
-def _is_with_statement(caller: FrameType) -> bool:
-    """The statement's lookup may go through proxies, such as Werkzeug's `LocalProxy`."""
-    frames = itertools.islice(traceback.walk_stack(caller), 6)
-    return any(opcode.opname[frame.f_code.co_code[frame.f_lasti]] == "LOAD_SPECIAL" for frame, _ in frames)
-
-
-def _is_stack_entry(caller: FrameType) -> bool:
-    """The stack's lookup goes through two helper functions."""
-    return any(frame.f_code in _STACK_ENTRIES for frame, _ in itertools.islice(traceback.walk_stack(caller), 3))
+def _stack_method() -> CodeType | None:
+    """The method of an exit stack that is making the present lookup, perhaps through a proxy."""
+    for frame, _ in itertools.islice(traceback.walk_stack(sys._getframe()), 8):
+        if frame.f_globals is vars(contextlib) and frame.f_code.co_name == "_lookup_special" and frame.f_back:
+            return frame.f_back.f_code
+    return None
 
 
 class _GuardedExit:
@@ -69,11 +68,10 @@ class _GuardedExit:
         self.__wrapped__ = function  # unittest.mock looks there for a coroutine function
 
     def __get__(self, manager: Any, owner: type | None = None) -> Callable[..., object]:
-        caller = sys._getframe(1)
-        is_with = _is_with_statement(caller)
-        if manager is None or not (is_with or _is_stack_entry(caller)):
+        method = _stack_method()
+        if manager is None or (method and method not in _STACK_ENTRIES):
             return cast(Callable[..., object], self.__wrapped__.__get__(manager, owner))
-        statement = manager._statements[_host.thread_id()] = Statement(always_exits=is_with)
+        statement = manager._statements[_host.thread_id()] = Statement(always_exits=not method)
         bound = functools.partial(self.__wrapped__, manager, statement=statement)
         statement.exit = weakref.ref(bound)
         return bound
@@ -127,6 +125,6 @@ class Scope[H: Handle]:
             return self._leave(next((lock for lock in own if not entries[lock].has_exit), paired))
         if not entered:
             raise RuntimeError("the lock's block was not entered")
-        # Frameworks may leave a block in another thread or task.
-        others = sorted(of_holder or entries, key=lambda lock: entries[lock].has_exit)
-        return self._leave(next(iter(own or others or entered)))
+        # The caller's latest block, or else the oldest: frameworks may leave a block in another thread or task.
+        candidates = sorted(own or of_holder or entries, key=lambda lock: entries[lock].has_exit)
+        return self._leave(next(iter(candidates or entered)))
