@@ -59,6 +59,7 @@ def assert_locked_until_the_worker_ends(jobs):
     "{} bash -c 'exec > >(cat); echo last words; exit 4'",
 ])
 def test_a_command_behaves_as_without_a_lock(jobs, line):
+    line = "export ASAN_OPTIONS=disable_coredump=0; " + line  # the sanitizer would change the core size limit
     assert jobs.run(line.format("$LOCK")) == jobs.run(line.format(""))
 
 

@@ -114,14 +114,15 @@ def test_keys_of_a_set_are_told_when_all_are_held(watch, client, open_session):
 
 def test_a_client_that_does_not_read_is_told_of_the_gap_and_harms_nobody(memory):
     keys = 19_200
-    with Daemon(memory) as daemon, UnaryClient(daemon.address) as client:
+    # No lease may end during the test, which would add events.
+    with Daemon(memory, "--max-lease=10m") as daemon, UnaryClient(daemon.address) as client:
         # Without what grows the buffers of the connection.
         channel = channel_to(daemon.address, ("grpc.http2.bdp_probe", 0), ("grpc.http2.lookahead_bytes", 65536))
         lazy = lock_pb2_grpc.LockServiceStub(channel).Watch(lock_pb2.WatchRequest())
         assert not next(lazy).events
         keen = Watcher(daemon.address)
         for n in range(0, keys, 16):
-            client.acquire_all([f"k{n + i}" for i in range(16)], note="x" * 1000)
+            client.acquire_all([f"k{n + i}" for i in range(16)], note="x" * 1000, lease=600)
         until(lambda: len(keen.events) == keys, TIMEOUT, "the keen one hears everything")
         assert "gap" not in keen.heard()
         client.acquire("end")
