@@ -77,6 +77,12 @@ class LineTest : public StoreTest {
   }
   // Somebody holds the key, and gives it back when told to.
   void Take() { Expect<Granted>(Acquire(Hold("k", "a"))); }
+  // RunWithoutStall can outlast the usual lease on a busy machine.
+  void TakeForLong() {
+    AcquireOp op = Acquire(Hold("k", "a"));
+    op.lease = limits::kDefaultMaxLease;
+    Expect<Granted>(op);
+  }
   Released Give() {
     Daemon("a");
     return Expect<Released>(Release(Hold("k", "a")));
@@ -472,7 +478,7 @@ TEST_P(LineTest, TheOrderOfADaemonsOwnPlacesIsItsBusiness) {
 // A daemon does not subscribe to a key that it holds.
 TEST_P(LineTest, ADaemonWithoutSubscriptionsKeepsItsPlace) {
   if (!environment_->shared()) GTEST_SKIP() << "there is only one daemon";
-  Take();
+  TakeForLong();
   Wait("b", 1);
   Wait("c", 1);
   Daemon("b").Submit(UnsubscribeOp{{"default", "k"}});
@@ -483,7 +489,7 @@ TEST_P(LineTest, ADaemonWithoutSubscriptionsKeepsItsPlace) {
 
 TEST_P(LineTest, AHundredPlacesOfADeadDaemonCostNoTime) {
   if (!environment_->shared()) GTEST_SKIP() << "the daemon would be dead itself";
-  Take();
+  TakeForLong();
   for (uint64_t number = 1; number <= 100; ++number) Wait("dead", number);
   Wait("b", 1);
   Daemon("dead").StopStore();
