@@ -25,8 +25,14 @@ endif()
 # File times must count, or a file edited during its compile is cached with the old object.
 find_program(HOLDFAST_CCACHE ccache)
 if(HOLDFAST_CCACHE)
+  # A profile identifies a local function by its file's path. ccache leaves the paths of a build that uses a profile
+  # absolute, so the build that records it must not get relative ones.
+  set(ccache_base_dir ${PROJECT_SOURCE_DIR})
+  if(HOLDFAST_PROFILE)
+    set(ccache_base_dir "")
+  endif()
   set(CMAKE_CXX_COMPILER_LAUNCHER
-      env CCACHE_BASEDIR=${PROJECT_SOURCE_DIR} CCACHE_NOHASHDIR=1 CCACHE_DEPEND=1
+      env CCACHE_BASEDIR=${ccache_base_dir} CCACHE_NOHASHDIR=1 CCACHE_DEPEND=1
       CCACHE_SLOPPINESS=pch_defines,time_macros
       ${HOLDFAST_CCACHE_SETTINGS} ${HOLDFAST_CCACHE})
 endif()
@@ -68,7 +74,7 @@ elseif(HOLDFAST_PROFILE STREQUAL use)
   set(CMAKE_INTERPROCEDURAL_OPTIMIZATION ON)
   # What was never run is no less important.
   add_compile_options(-fprofile-use -fprofile-partial-training -fprofile-correction
-                      -Wno-missing-profile -Wno-coverage-mismatch)
+                      -Wno-missing-profile -Wno-error=coverage-mismatch)
   # What is inlined where it never was draws false ones, some of them from the linker.
   add_compile_options(-Wno-maybe-uninitialized -Wno-stringop-overflow)
   add_link_options(-Wno-maybe-uninitialized -Wno-stringop-overflow)
