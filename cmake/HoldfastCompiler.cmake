@@ -47,6 +47,11 @@ endif()
 # Debian's Abseil includes <ciso646>, which has a #warning.
 add_compile_options(-Wno-cpp)
 
+# conda-forge's Abseil and protobuf deprecate calls that are still the right ones with Debian's.
+if(HOLDFAST_CONDA_PREFIX)
+  add_compile_options(-Wno-deprecated-declarations)
+endif()
+
 # hiredis asks its users for it; precompiled headers need it to be the same everywhere.
 add_compile_definitions(_FILE_OFFSET_BITS=64)
 

@@ -2,6 +2,7 @@
 #include "server/grpc/call_status.h"
 
 #include <string>
+#include <tuple>
 
 #include "server/codec/convert.h"
 #include "server/grpc/status_details.pb.h"
@@ -35,11 +36,11 @@ grpc::Status WithDetails(const v1::Error& error, const std::string& reason,
   google::rpc::DetailedStatus details;
   details.set_code(error.code());
   details.set_message(error.message());
-  details.add_details()->PackFrom(info);
+  std::ignore = details.add_details()->PackFrom(info);
   if (error.has_retry_after()) {
     google::rpc::RetryInfo retry;
     *retry.mutable_retry_delay() = error.retry_after();
-    details.add_details()->PackFrom(retry);
+    std::ignore = details.add_details()->PackFrom(retry);
   }
   return {static_cast<grpc::StatusCode>(error.code()), error.message(),
           details.SerializeAsString()};
