@@ -4,12 +4,14 @@
 import asyncio
 import contextlib
 import pickle
+import queue
+import random
 import signal
 import subprocess
 import sys
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from unittest import mock
 
 import pytest
@@ -285,13 +287,62 @@ def test_a_direct_exit_after_an_early_release_leaves_the_next_holder(client, key
     assert following.held
 
 
-def test_a_direct_exit_prefers_its_own_stack_to_another_job(client, key):
+def test_a_direct_exit_for_another_job_leaves_the_callers_own_stack(client, key):
     semaphore = client.semaphore(key, 2)
     with contextlib.ExitStack() as stack, ThreadPoolExecutor(1) as pool:
-        other = pool.submit(semaphore.__enter__).result()
-        own = stack.enter_context(semaphore)
+        direct = pool.submit(semaphore.__enter__).result()
+        stacked = stack.enter_context(semaphore)
         semaphore.__exit__(None, None, None)
-        assert (own.held, other.held) == (False, True)
+        assert (stacked.held, direct.held) == (True, False)
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_blocks_that_end_in_any_order_and_thread_hold_one_permit_each(client, key, seed):
+    """As FastAPI runs the two halves of a dependency."""
+    semaphore, chance = client.semaphore(key, 4, wait=0), random.Random(seed)
+
+    def statement():
+        with semaphore as permit:
+            yield permit
+
+    def stacked():
+        with contextlib.ExitStack() as stack:
+            yield stack.enter_context(semaphore)
+
+    def direct():
+        try:
+            yield semaphore.__enter__()
+        finally:
+            semaphore.__exit__(None, None, None)
+
+    workers = [queue.SimpleQueue() for _ in range(2)]
+
+    def serve(steps):
+        for step, done in iter(steps.get, None):
+            try:
+                done.set_result(step())
+            except Exception as error:  # noqa: BLE001
+                done.set_exception(error)
+
+    def in_any_thread(step):
+        chance.choice(workers).put((step, done := Future()))
+        return done.result(60)
+
+    running, permits = [], []
+    with contextlib.ExitStack() as stop:
+        for steps in workers:
+            threading.Thread(target=serve, args=(steps,)).start()
+            stop.callback(steps.put, None)
+        while len(permits) < 40 or running:
+            if len(permits) < 40 and len(running) <= chance.randrange(4):
+                kind = chance.choice([statement, stacked, direct])
+                block = kind()
+                permits.append(in_any_thread(block.__next__))
+                running.append((kind, block, permits[-1]))
+            else:
+                in_any_thread(running.pop(chance.randrange(len(running)))[1].close)
+            assert sum(permit.held for permit in permits) == len(running)
+            assert all(permit.held for kind, _, permit in running if kind is not direct)
 
 
 def test_a_block_that_was_left_early_leaves_the_next_holder(client, key):

@@ -126,5 +126,6 @@ class Scope[H: Handle]:
         if not entered:
             raise RuntimeError("the lock's block was not entered")
         # The caller's latest block, or else the oldest: frameworks may leave a block in another thread or task.
-        candidates = sorted(own or of_holder or entries, key=lambda lock: entries[lock].has_exit)
+        # Blocks that have their own exit come last. Ending one of them would leave another block without an exit.
+        candidates = sorted([*own, *of_holder, *entries], key=lambda lock: entries[lock].has_exit)
         return self._leave(next(iter(candidates or entered)))
