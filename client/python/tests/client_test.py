@@ -287,13 +287,43 @@ def test_a_direct_exit_after_an_early_release_leaves_the_next_holder(client, key
     assert following.held
 
 
-def test_a_direct_exit_for_another_job_leaves_the_callers_own_stack(client, key):
+def test_a_stack_that_is_left_and_entered_again_leaves_the_permit_of_another_job(client, key):
     semaphore = client.semaphore(key, 2)
     with contextlib.ExitStack() as stack, ThreadPoolExecutor(1) as pool:
-        direct = pool.submit(semaphore.__enter__).result()
-        stacked = stack.enter_context(semaphore)
+        other = pool.submit(semaphore.__enter__).result()
+        own = stack.enter_context(semaphore)
         semaphore.__exit__(None, None, None)
-        assert (stacked.held, direct.held) == (True, False)
+        assert (own.held, other.held) == (False, True)
+        again = semaphore.__enter__()
+    assert (again.held, other.held) == (False, True)
+
+
+def test_a_stack_releases_the_permit_of_the_job_whose_exit_took_its_own(client, key):
+    semaphore = client.semaphore(key, 2)
+    with contextlib.ExitStack() as stack, ThreadPoolExecutor(1) as pool:
+        permits = pool.submit(semaphore.__enter__).result(), stack.enter_context(semaphore)
+        semaphore.__exit__(None, None, None)
+        assert sum(permit.held for permit in permits) == 1
+    assert not any(permit.held for permit in permits)
+
+
+@pytest.mark.parametrize("dropped_at_once", [False, True])
+def test_a_saved_exit_that_admits_the_next_entry_leaves_its_lock(client, key, dropped_at_once):
+    saved = []
+
+    def acquire():
+        if saved:  # the previous job ends while this one waits
+            (saved.pop() if dropped_at_once else saved[0])(None, None, None)
+        return client.acquire(key, wait=0, reentrant=False)
+
+    scope = holdfast.LockScope(acquire)
+    first = scope.__enter__()
+    saved.append(scope.__exit__)
+    second = scope.__enter__()
+    saved.clear()
+    assert (first.held, second.held) == (False, True)
+    scope.__exit__(None, None, None)
+    assert not second.held
 
 
 @pytest.mark.parametrize("seed", range(5))
@@ -342,7 +372,7 @@ def test_blocks_that_end_in_any_order_and_thread_hold_one_permit_each(client, ke
             else:
                 in_any_thread(running.pop(chance.randrange(len(running)))[1].close)
             assert sum(permit.held for permit in permits) == len(running)
-            assert all(permit.held for kind, _, permit in running if kind is not direct)
+            assert all(permit.held for kind, _, permit in running if kind is statement)
 
 
 def test_a_block_that_was_left_early_leaves_the_next_holder(client, key):

@@ -30,6 +30,7 @@ class Statement:
         self.always_exits = always_exits  # a stack may drop its exits on purpose, with `pop_all`
         self.lock: Handle | None = None
         self.exit: Callable[[], Any] = lambda: None  # a weak reference
+        self.swapped = False  # a direct exit has taken its lock, and may have been meant for another block
         self._caller = current_holder(), _host.green_thread()
 
     @staticmethod
@@ -104,6 +105,8 @@ class Scope[H: Handle]:
         self._entered: dict[H, _Entry | None] = {}
 
     def _enter(self, lock: H, statement: Statement | None) -> None:
+        if not (statement and statement.exit()):  # an earlier block's exit, which has run during the acquire
+            statement = None
         is_with = statement and statement.always_exits
         self._entered[lock] = None if is_with else _Entry(current_holder(), _host.green_thread(), statement)
         if statement:
@@ -117,15 +120,19 @@ class Scope[H: Handle]:
         paired = cast("H | None", statement and statement.lock)
         if paired and paired in self._entered:
             return self._leave(paired)
+        if statement and not paired:
+            statement.exit = lambda: None  # no later entry may pair with it
         holder, green_thread, entered = current_holder(), _host.green_thread(), self._entered.copy()
         entries = {lock: entry for lock, entry in entered.items() if entry}
         of_holder = [lock for lock in reversed(entries) if entries[lock].holder == holder]
         own = [lock for lock in of_holder if entries[lock].green_thread == green_thread]
-        if paired:  # a direct call has left the block, and may have entered it again
-            return self._leave(next((lock for lock in own if not entries[lock].has_exit), paired))
+        if statement and paired:  # a direct call has left the block, and may have entered it again
+            candidates = [*own, *of_holder, *entries] if statement.swapped else own
+            return self._leave(next((lock for lock in candidates if not entries[lock].has_exit), paired))
         if not entered:
             raise RuntimeError("the lock's block was not entered")
         # The caller's latest block, or else the oldest: frameworks may leave a block in another thread or task.
-        # Blocks that have their own exit come last. Ending one of them would leave another block without an exit.
-        candidates = sorted([*own, *of_holder, *entries], key=lambda lock: entries[lock].has_exit)
+        candidates = sorted(own or of_holder or entries, key=lambda lock: entries[lock].has_exit)
+        if candidates and (stacked := entries[candidates[0]].stacked):
+            stacked.swapped = not all(entry.has_exit for entry in entries.values())
         return self._leave(next(iter(candidates or entered)))
