@@ -41,7 +41,8 @@ add_compile_options(-ffile-prefix-map=${PROJECT_SOURCE_DIR}/=)
 # Releases keep the default linker, with which link-time optimisation is measured.
 find_program(mold_program mold NO_CACHE)
 if(mold_program AND NOT CMAKE_BUILD_TYPE STREQUAL Release)
-  add_link_options(-fuse-ld=mold)
+  # GCC adds libatomic, which nothing here needs, through a linker script that Debian 13's mold cannot read.
+  add_link_options(-fuse-ld=mold $<$<CXX_COMPILER_ID:GNU>:-fno-link-libatomic>)
 endif()
 
 # Debian's Abseil includes <ciso646>, which has a #warning.
