@@ -53,8 +53,9 @@ def test_nesting_across_modes_and_key_sets(client, key):
         with client.lock([f"{key}/2", key], wait=0, shared=True) as inner:
             assert inner.tokens[key] == outer.token
         assert client.try_acquire(key, reentrant=False) is None
-    with client.lock(key, shared=True), pytest.raises(holdfast.SelfWaitError):
+    with client.lock(key, shared=True), pytest.raises(holdfast.SelfWaitError) as refusal:
         client.acquire(key)
+    assert str(refusal.value).count("from the start") == 1
 
 
 def test_opposite_orders_are_reported_as_a_deadlock(client, key):
@@ -285,6 +286,23 @@ def test_a_direct_exit_after_an_early_release_leaves_the_next_holder(client, key
         following = pool.submit(enter).result()
     scope.__exit__(None, None, None)
     assert following.held
+
+
+@pytest.mark.parametrize("lost", [False, True])
+def test_a_late_direct_exit_from_another_thread_leaves_the_mutex_of_a_stack(client, key, lost):
+    scope = client.lock(key, wait=20)
+    with ThreadPoolExecutor(1) as pool:
+        first = pool.submit(scope.__enter__).result()
+    if lost:
+        lose(first, "--immediate")
+    else:
+        first.release()
+    with contextlib.ExitStack() as stack:
+        following = stack.enter_context(scope)
+        with pytest.raises(holdfast.LockLostError) if lost else contextlib.nullcontext():
+            scope.__exit__(None, None, None)
+        assert following.held
+    assert not following.held
 
 
 def test_a_stack_that_is_left_and_entered_again_leaves_the_permit_of_another_job(client, key):

@@ -32,14 +32,14 @@ def daemon(folder, *options, store=None):
         yield address
 
 
-def force(key):
-    subprocess.run([f"{os.environ['HOLDFAST_BIN']}/holdfast", "force-release", key], check=True)
+def force(key, *options):
+    subprocess.run([f"{os.environ['HOLDFAST_BIN']}/holdfast", "force-release", *options, key], check=True)
 
 
-def lose(lock):
+def lose(lock, *options):
     losses = queue.Queue()
     lock.on_lost(losses.put)
-    force(lock.key)
+    force(lock.key, *options)
     assert losses.get(timeout=20).reason is holdfast.LossReason.FORCED
 
 

@@ -132,7 +132,9 @@ class Scope[H: Handle]:
         if not entered:
             raise RuntimeError("the lock's block was not entered")
         # The caller's latest block, or else the oldest: frameworks may leave a block in another thread or task.
-        candidates = sorted(own or of_holder or entries, key=lambda lock: entries[lock].has_exit)
+        # A block whose lock has ended comes before the caller's own stack, which may be the mutex's next holder.
+        ended = [lock for lock in entries if not lock.held]
+        candidates = sorted([*(own or of_holder or entries), *ended], key=lambda lock: entries[lock].has_exit)
         if candidates and (stacked := entries[candidates[0]].stacked):
             stacked.swapped = not all(entry.has_exit for entry in entries.values())
         return self._leave(next(iter(candidates or entered)))

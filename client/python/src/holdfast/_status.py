@@ -42,8 +42,7 @@ _TYPES: dict[str, type[errors.HoldfastError]] = {
 def daemon_error(detail: Error) -> errors.HoldfastError:
     reason = _REASONS.get(detail.reason, "")
     kind = _TYPES.get(reason) or _TYPES.get(_STATUSES.get(detail.code, ""), errors.HoldfastError)
-    way_out = "; release the shared lock first, or acquire it exclusively from the start"
-    error = kind(detail.message + (way_out if kind is errors.SelfWaitError else ""))
+    error = kind(detail.message)
     error.code, error.field, error.retry_after = reason, detail.field, seconds(detail.retry_after) or None
     return error
 
