@@ -84,6 +84,17 @@ def test_a_lock_for_no_transaction_is_refused(key):
     run(key, source)
 
 
+def test_an_asyncio_client_is_refused_with_the_cause(key):
+    source = """
+        try:
+            with transaction.atomic():
+                lock_for_transaction(holdfast.aio.Client(), key)
+        except TypeError as error:
+            print(error)
+    """
+    assert "not a holdfast.aio.Client" in run(key, source).stdout
+
+
 def test_only_a_release_before_the_commit_warns(key):
     source = """
         import logging, queue

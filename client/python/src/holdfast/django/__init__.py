@@ -6,7 +6,7 @@ from typing import Unpack
 
 from django.db import transaction
 
-from .. import _host
+from .. import _host, aio
 from .._arguments import Seconds
 from .._blocking import Client, Lock
 from .._calls import Call
@@ -52,6 +52,8 @@ def lock_for_transaction(
 
     Raises `TransactionManagementError` outside `atomic`, and otherwise what `Client.acquire` does.
     """
+    if isinstance(client, aio.Client):
+        raise TypeError("lock_for_transaction takes a holdfast.Client, not a holdfast.aio.Client")
     keys, connection = check_call(key, options), transaction.get_connection(using)
     if not connection.in_atomic_block:
         raise transaction.TransactionManagementError("lock_for_transaction needs an open transaction; use atomic()")
