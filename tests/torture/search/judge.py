@@ -107,10 +107,11 @@ def _met_a_vanished_record(use: Use, uses: list[Use], lease: float, removals: li
             or any(0 <= use.lost_at - sent - lease < _NOTICING for sent in asked))
 
 
-def false_losses(uses, lease, outages, fleet_faults, store_steps, slow, returns, wiped_at, removals, skewed_at, has_ledger, splits):
+def false_losses(uses, lease, outages, fleet_faults, store_steps, slow, returns, wiped_at, removals, skewed_at, long_steps, has_ledger, splits):
     """A lock may expire when its store or a daemon was away for part of its last lease. It must not be taken early, unless
     a session with a reconnect grace moved between a loss of data and the reclaim, or a stalled primary `returns`
-    with grants of its own. A resume can also miss the one renewal that a failover has lost. A holder loses a lock whose
+    with grants of its own. A resume can also miss the one renewal that a failover has lost, and it reclaims no grant from after
+    one of the `long_steps` of the servers' clocks, because that token is from the future. A holder loses a lock whose
     record has vanished in one of the `removals`. In the `splits` of a slot, only readers and permits do.
 
     A store that is `slow`, within a fifth of the lease, excuses only what needs several round trips: a contended key, a move,
@@ -128,7 +129,8 @@ def false_losses(uses, lease, outages, fleet_faults, store_steps, slow, returns,
             continue
         if (use.loss == "STORE_LOST_IT" and id(use) in granted_twice) or _moved_past_a_wipe(use, wiped_at):
             continue
-        moved = use.loss == NOT_RESUMED or (use.loss == NOT_RECLAIMED and use.valid_for < lease / 3)
+        unreclaimable = use.valid_for < lease / 3 or any(step < use.began for step in long_steps)
+        moved = use.loss == NOT_RESUMED or (use.loss == NOT_RECLAIMED and unreclaimable)
         if moved and any(since - lease < last and first < use.lost_at for first, last in store_steps):
             continue
         away = _time_within(outages, since, use.lost_at) + _time_within(fleet_faults, since, use.lost_at)

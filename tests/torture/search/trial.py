@@ -198,7 +198,7 @@ def run(topology, seed, sequence, *, sticky, only, light, lease, older):
         unnoticed = [*store.wiped_at, *hazard.traceless, *forward_steps]
         result.faults += judge.overlaps(uses, unnoticed, forward_steps, hazard.long_steps, starts)
         result.faults += judge.false_losses(uses, lease, away, fleet_faults, store_steps + hazard.cuts, links.slow, returns, unnoticed,
-                                            hazard.removals + hazard.moves[tag], hazard.skewed_at, has_ledger,
+                                            hazard.removals + hazard.moves[tag], hazard.skewed_at, hazard.long_steps, has_ledger,
                                             store.splits_of(tag, store_steps) if has_ledger else [])
         if not store.wiped_at and not isinstance(store, Redlock):  # where a reader in doubt gets a greater one
             result.faults += judge.readers_tokens(uses, [*((step, step) for step in hazard.forward_steps), *hazard.moves[tag]])
