@@ -444,6 +444,38 @@ def test_an_exit_that_is_looked_up_late_leaves_the_permit_of_the_next_task(key):
     asyncio.run(main())
 
 
+@pytest.mark.parametrize("early", [False, True])
+def test_a_saved_exit_releases_the_permit_of_its_shielded_entry(key, early):
+    async def enter(semaphore):
+        leave = early and semaphore.__aexit__
+        permit = await asyncio.shield(semaphore.__aenter__())
+        return permit, leave or semaphore.__aexit__
+
+    async def main():
+        async with holdfast.aio.Client(connect_timeout=30) as client:
+            semaphore = client.semaphore(key, 2)
+            blocks = [await asyncio.create_task(enter(semaphore)) for _ in range(2)]
+            (own, leave), (other, _) = reversed(blocks) if early else blocks
+            await leave(None, None, None)
+            assert (own.held, other.held) == (False, True)
+
+    asyncio.run(main())
+
+
+def test_a_dropped_exit_leaves_the_mutex_of_another_task(key):
+    async def main():
+        async with holdfast.aio.Client(connect_timeout=30) as client:
+            scope = client.lock(key)
+            unused = scope.__aexit__
+            lock = await asyncio.create_task(scope.__aenter__())
+            del unused
+            assert lock.held
+            await scope.__aexit__(None, None, None)
+            assert not lock.held
+
+    asyncio.run(main())
+
+
 @pytest.mark.parametrize("stacked", [False, True])
 def test_a_block_on_a_proxy_releases_its_own_permit(client, key, stacked):
     semaphore = client.semaphore(key, 2)
