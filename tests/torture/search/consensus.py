@@ -91,6 +91,8 @@ class Consensus:
     def _lose_data(self, restart):
         if self._alone:
             raise NotApplicable
+        for member in self._group.members:  # first, because they grant until they stop
+            self._group.wipe(member)
         self.wiped_at.append(boot_now())
         self._dead.clear()
         self._stalled.clear()
