@@ -444,20 +444,22 @@ def test_an_exit_that_is_looked_up_late_leaves_the_permit_of_the_next_task(key):
     asyncio.run(main())
 
 
-@pytest.mark.parametrize("early", [False, True])
-def test_a_saved_exit_releases_the_permit_of_its_shielded_entry(key, early):
-    async def enter(semaphore):
-        leave = early and semaphore.__aexit__
-        permit = await asyncio.shield(semaphore.__aenter__())
-        return permit, leave or semaphore.__aexit__
+def test_a_saved_exit_leaves_the_mutex_of_another_shielded_entry(key):
+    async def enter(scope):
+        leave = scope.__aexit__
+        return await asyncio.shield(scope.__aenter__()), leave
 
     async def main():
         async with holdfast.aio.Client(connect_timeout=30) as client:
-            semaphore = client.semaphore(key, 2)
-            blocks = [await asyncio.create_task(enter(semaphore)) for _ in range(2)]
-            (own, leave), (other, _) = reversed(blocks) if early else blocks
-            await leave(None, None, None)
-            assert (own.held, other.held) == (False, True)
+            scope = client.lock(key, wait=20)
+            jobs = asyncio.as_completed([asyncio.create_task(enter(scope)) for _ in range(2)])
+            first, leave_first = await next(jobs)
+            await first.release()
+            second, leave_second = await next(jobs)
+            await leave_first(None, None, None)
+            assert second.held
+            await leave_second(None, None, None)
+            assert not second.held
 
     asyncio.run(main())
 

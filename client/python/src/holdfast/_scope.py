@@ -37,14 +37,9 @@ class Statement:
     def entering(manager: Any) -> Statement | None:
         """The statement that is about to call `__enter__`. There is none with a direct call."""
         statement: Statement | None = manager._statements.pop(_host.thread_id(), None)
-        if not (statement and statement.exit()):
-            return None
-        if statement._caller == (current_holder(), _host.green_thread()):
+        if statement and statement.exit() and statement._caller == (current_holder(), _host.green_thread()):
             return statement
-        # A task may enter for another, as under `asyncio.shield`. But the exit may also be that of an open block.
-        statement.always_exits = False
-        entries = manager._entered.copy().values() if isinstance(manager, Scope) else ()
-        return statement if all(entry.has_exit for entry in entries if entry) else None
+        return None
 
     def guard(self, lock: Handle, release: Callable[[], object]) -> None:
         # The bound exit owns the reference to itself. So the collector does not call back if it finds the block in
