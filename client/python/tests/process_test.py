@@ -261,6 +261,28 @@ def test_a_direct_exit_releases_the_permit_of_its_own_greenlet_or_else_the_lates
     )
 
 
+@pytest.mark.parametrize("library", PATCHES)
+def test_a_late_exit_from_another_greenlet_leaves_the_next_holder(key, library):
+    python(
+        PATCHES[library],
+        f"""
+        import holdfast, threading
+        scope, locks = holdfast.Client().lock({key!r}), []
+        def enter_elsewhere():
+            thread = threading.Thread(target=lambda: locks.append(scope.__enter__()))
+            thread.start()
+            thread.join()
+        enter_elsewhere()
+        locks[0].release()
+        enter_elsewhere()
+        scope.__exit__(None, None, None)
+        assert locks[1].held
+        scope.__exit__(None, None, None)
+        assert not locks[1].held
+        """,
+    )
+
+
 @pytest.mark.skipif(sys.platform != "linux", reason="counts threads and descriptors in /proc")
 @pytest.mark.parametrize(
     "patch", ["", "import gevent.monkey; gevent.monkey.patch_all()", "import eventlet; eventlet.monkey_patch()"]

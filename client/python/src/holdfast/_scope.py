@@ -132,9 +132,10 @@ class Scope[H: Handle]:
         if not entered:
             raise RuntimeError("the lock's block was not entered")
         # The caller's latest block, or else the oldest: frameworks may leave a block in another thread or task.
-        # A block whose lock has ended comes before the caller's own stack, which may be the mutex's next holder.
+        # A block whose lock has ended comes before another greenlet's or the caller's stack, which may be its successor.
         ended = [lock for lock in entries if not lock.held]
-        candidates = sorted([*(own or of_holder or entries), *ended], key=lambda lock: entries[lock].has_exit)
+        nearest = own or sorted(of_holder, key=lambda lock: lock.held) or entries
+        candidates = sorted([*nearest, *ended], key=lambda lock: entries[lock].has_exit)
         if candidates and (stacked := entries[candidates[0]].stacked):
             stacked.swapped = not all(entry.has_exit for entry in entries.values())
         return self._leave(next(iter(candidates or entered)))
