@@ -80,7 +80,8 @@ void DefineGlobal(CLI::App* app, GlobalOptions* to) {
                   "file with defaults for these variables (default /etc/holdfast/cli.conf)")
       ->type_name("FILE")
       ->envname("HOLDFAST_CLI_CONFIG");
-  app->add_flag("--json", to->json, "print results and errors as JSON Lines");
+  app->add_flag("--json", to->json,
+                "print results and errors as JSON Lines, but usage errors as text");
 }
 
 bool HasOption(const std::vector<std::string>& arguments, absl::string_view option) {
