@@ -240,6 +240,56 @@ def test_green_threads_wait_cooperatively_and_cannot_delay_heartbeats(key, libra
 
 
 @pytest.mark.parametrize("library", PATCHES)
+def test_a_lock_that_another_greenlet_has_taken_over_is_not_reentered(key, library):
+    python(
+        PATCHES[library],
+        f"""
+        import holdfast, threading
+        client, entered, done = holdfast.Client(), threading.Event(), threading.Event()
+        def export(lock):
+            with lock:
+                entered.set()
+                done.wait(20)
+        thread = threading.Thread(target=export, args=[client.acquire({key!r})])
+        thread.start()
+        assert entered.wait(20)
+        second = client.try_acquire({key!r})
+        done.set()
+        thread.join()
+        assert second is None
+        """,
+    )
+
+
+@pytest.mark.parametrize("library", PATCHES)
+def test_greenlets_that_share_a_context_are_separate_owners(key, library):
+    python(
+        PATCHES[library],
+        f"""
+        import greenlet, holdfast, queue
+        client, results = holdfast.Client(), queue.Queue()
+        with client.lock({key!r}):
+            job = {library}.spawn(lambda: results.put(client.try_acquire({key!r})))
+            job.gr_context = greenlet.getcurrent().gr_context
+            assert results.get(timeout=20) is None
+            assert client.try_acquire({key!r})
+        """,
+    )
+
+
+@pytest.mark.parametrize("library", PATCHES)
+def test_a_lock_from_before_the_patch_is_reentered(key, library):
+    python(
+        f"import holdfast; client = holdfast.Client(); lock = client.acquire({key!r})",
+        PATCHES[library],
+        f"""
+        with lock:
+            assert client.try_acquire({key!r})
+        """,
+    )
+
+
+@pytest.mark.parametrize("library", PATCHES)
 def test_a_direct_exit_releases_the_permit_of_its_own_greenlet_or_else_the_latest(key, library):
     python(
         PATCHES[library],

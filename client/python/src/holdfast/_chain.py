@@ -70,7 +70,7 @@ class Chain:
 
     @classmethod
     def current(cls) -> Chain:
-        holder = current_holder()
+        holder = current_holder(), _host.green_thread()
         live = [chain for reference in _chains.get() if (chain := reference())]
         for chain in live:
             if chain._holder == holder and chain._in_own_context():
@@ -80,8 +80,8 @@ class Chain:
         return chain
 
     def runs_here(self) -> bool:
-        """Whether the caller is the chain's thread or task, in whatever context."""
-        return self._holder == current_holder()
+        """Whether the caller is the chain's thread, task or greenlet, in whatever context."""
+        return self._holder == (current_holder(), _host.green_thread())
 
     def _in_own_context(self) -> bool:
         """A copy of a context has the same values, but only the original accepts its tokens, each once."""
