@@ -11,7 +11,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from helpers import ROOT, force, lose, python
+from helpers import ROOT, force, lose, python, until
 from opentelemetry import trace
 
 import holdfast
@@ -76,6 +76,15 @@ def test_a_lost_lock_refuses_reentry_and_raises_at_the_end(client, key):
     with pytest.raises(KeyError, match="FORCED"), client.lock(key, wait=20) as lock:
         lose(lock)
         raise KeyError
+
+
+@pytest.mark.parametrize("method", ["acquire", "acquire_sessionless"])
+def test_the_end_of_the_max_hold_is_not_blamed_on_a_renewal(client, key, method):
+    lock = getattr(client, method)(key, max_hold=2)
+    until(lambda: not lock.held)
+    with pytest.raises(holdfast.LockLostError, match="MAX_HOLD") as lost:
+        lock.check()
+    assert "renew" not in repr(lost.value)
 
 
 def test_a_thread_can_acquire_again_after_dropping_a_lost_lock(client, key):

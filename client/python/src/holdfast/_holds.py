@@ -48,8 +48,9 @@ class Hold:
         return seconds(request.message.lease) <= self.lease and bool(self.feed or not seconds(request.message.feed))
 
     def expiry(self) -> LockLostError:
-        reason = LossReason.MAX_HOLD if self.validity.at_max_hold else LossReason.LEASE_EXPIRED
-        return LockLostError(self.key, reason, "no renewal was confirmed in time")
+        if self.validity.at_max_hold:
+            return LockLostError(self.key, LossReason.MAX_HOLD)
+        return LockLostError(self.key, LossReason.LEASE_EXPIRED, "no renewal was confirmed in time")
 
     def encode(self, known: KnownHold, releases: int, now: float) -> None:
         """`releases` is how many are unanswered."""

@@ -180,8 +180,9 @@ class SessionlessHandle:
         if self._lease_end == -math.inf:
             raise NotHeldError(f"lock {self.key!r} was restored, and is held only after renew()")
         if not self.held:
-            reason = LossReason.MAX_HOLD if clock() >= self._max_hold_end else LossReason.LEASE_EXPIRED
-            raise LockLostError(self.key, reason, "this handle was not renewed in time")
+            if clock() >= self._max_hold_end:
+                raise LockLostError(self.key, LossReason.MAX_HOLD)
+            raise LockLostError(self.key, LossReason.LEASE_EXPIRED, "this handle was not renewed in time")
 
     def serialize(self) -> str:
         """A text for `restore` in any process and any Holdfast library. It is a secret that controls the lock."""
