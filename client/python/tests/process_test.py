@@ -277,14 +277,38 @@ def test_greenlets_that_share_a_context_are_separate_owners(key, library):
     )
 
 
-@pytest.mark.parametrize("library", PATCHES)
-def test_a_lock_from_before_the_patch_is_reentered(key, library):
+@pytest.mark.parametrize(("library", "spawned"), [("gevent", False), ("gevent", True), ("eventlet", False)])
+def test_a_lock_from_before_the_patch_is_reentered(key, library, spawned):
+    python(f"""
+        import holdfast
+        client, results = holdfast.Client(), []
+        def main():
+            lock = client.acquire({key!r})
+            {PATCHES[library]}
+            with lock:
+                results.append(client.try_acquire({key!r}))
+        if {spawned}:
+            import gevent
+            gevent.spawn(main).get()
+        else:
+            main()
+        assert results[0]
+    """)
+
+
+def test_a_task_reenters_its_lock_in_a_greenlet_that_it_calls(key):
+    """SQLAlchemy's `run_sync` calls its function in this way."""
     python(
-        f"import holdfast; client = holdfast.Client(); lock = client.acquire({key!r})",
-        PATCHES[library],
+        PATCHES["gevent"],
         f"""
-        with lock:
-            assert client.try_acquire({key!r})
+        import asyncio, greenlet, holdfast
+        client = holdfast.Client()
+        async def main():
+            with client.lock({key!r}):
+                bridge = greenlet.greenlet(client.try_acquire)
+                bridge.gr_context = greenlet.getcurrent().gr_context
+                assert bridge.switch({key!r})
+        asyncio.run(main())
         """,
     )
 

@@ -15,12 +15,17 @@ _probe = contextvars.ContextVar[None]("holdfast.probe")
 _MAX_INHERITED = 15
 
 
+def _current_task() -> object:
+    loop = asyncio._get_running_loop()
+    return asyncio.current_task(loop) if loop else None
+
+
 def current_holder() -> object:
     """The task, or else the job of a `ThreadPoolExecutor`, or else the thread.
 
     A strong reference would keep a task's or job's result alive, whose finalizer may be what releases the lock.
     """
-    if (loop := asyncio._get_running_loop()) and (task := asyncio.current_task(loop)):
+    if task := _current_task():
         return weakref.ref(task)
     # Unlike asyncio.to_thread and anyio, this pool runs all jobs of a thread in one context.
     if pool := sys.modules.get("concurrent.futures.thread"):
@@ -31,6 +36,19 @@ def current_holder() -> object:
                 return weakref.ref(frame.f_locals.get("self") or pool)
             frame = frame.f_back
     return _host.thread_id()
+
+
+def _chain_holder() -> object:
+    """`current_holder`, and the greenlet under gevent or eventlet. It is the same before and after they patch.
+
+    A task is one holder in all its greenlets, because SQLAlchemy runs a task's nested calls in one.
+    """
+    getcurrent = getattr(sys.modules.get("greenlet"), "getcurrent", None)
+    if getcurrent and ("gevent" in sys.modules or "eventlet" in sys.modules) and not _current_task():
+        current = getcurrent()
+        if current.parent is not None:
+            return current_holder(), weakref.ref(current)
+    return current_holder()
 
 
 def start_afresh() -> None:
@@ -70,7 +88,7 @@ class Chain:
 
     @classmethod
     def current(cls) -> Chain:
-        holder = current_holder(), _host.green_thread()
+        holder = _chain_holder()
         live = [chain for reference in _chains.get() if (chain := reference())]
         for chain in live:
             if chain._holder == holder and chain._in_own_context():
@@ -81,7 +99,7 @@ class Chain:
 
     def runs_here(self) -> bool:
         """Whether the caller is the chain's thread, task or greenlet, in whatever context."""
-        return self._holder == (current_holder(), _host.green_thread())
+        return self._holder == _chain_holder()
 
     def _in_own_context(self) -> bool:
         """A copy of a context has the same values, but only the original accepts its tokens, each once."""

@@ -164,12 +164,8 @@ def _patched() -> str:
 
 
 def green_thread() -> object:
-    """Identifies the calling greenlet under gevent or eventlet, without keeping it alive. Otherwise None.
-
-    A thread's main greenlet is None too, so that patching does not change its identity.
-    """
-    current = sys.modules["greenlet"].getcurrent() if _patched() else None
-    return None if current is None or current.parent is None else weakref.ref(current)
+    """Identifies the calling greenlet under gevent or eventlet, without keeping it alive. Otherwise None."""
+    return weakref.ref(sys.modules["greenlet"].getcurrent()) if _patched() else None
 
 
 def threads() -> Threads:
