@@ -383,7 +383,7 @@ def test_probes_reach_no_forked_child_and_leave_nothing_behind(tmp_path, patch: 
         if not (child := os.fork()):
             os._exit(len(_host.connections))
         os.kill(daemon, signal.SIGCONT)
-        assert os.waitpid(child, 0)[1] == 0
+        assert _host.native("os", "waitpid")(child, 0)[1] == 0  # gevent's can miss a child that exits at once
         until(lambda: resources()[0] <= threads and resources()[1] <= descriptors)
         client.close()
         until(lambda: not _host.connections and not _host.io_threads)
