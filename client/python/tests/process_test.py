@@ -239,17 +239,25 @@ def test_green_threads_wait_cooperatively_and_cannot_delay_heartbeats(key, libra
     )
 
 
+@pytest.mark.parametrize("beside_task", [False, True])
 @pytest.mark.parametrize("library", PATCHES)
-def test_a_lock_that_another_greenlet_has_taken_over_is_not_reentered(key, library):
+def test_a_lock_that_another_greenlet_has_taken_over_is_not_reentered(key, library, beside_task):
     python(
         PATCHES[library],
         f"""
-        import holdfast, threading
-        client, entered, done = holdfast.Client(), threading.Event(), threading.Event()
+        import asyncio, holdfast, threading
+        client = holdfast.Client()
+        parked, entered, done = threading.Event(), threading.Event(), threading.Event()
+        async def block():  # all greenlets of the thread then see this task as the current one
+            parked.set()
+            done.wait(20)
         def export(lock):
             with lock:
                 entered.set()
                 done.wait(20)
+        if {beside_task}:
+            threading.Thread(target=asyncio.run, args=[block()]).start()
+            assert parked.wait(20)
         thread = threading.Thread(target=export, args=[client.acquire({key!r})])
         thread.start()
         assert entered.wait(20)
@@ -257,22 +265,6 @@ def test_a_lock_that_another_greenlet_has_taken_over_is_not_reentered(key, libra
         done.set()
         thread.join()
         assert second is None
-        """,
-    )
-
-
-@pytest.mark.parametrize("library", PATCHES)
-def test_greenlets_that_share_a_context_are_separate_owners(key, library):
-    python(
-        PATCHES[library],
-        f"""
-        import greenlet, holdfast, queue
-        client, results = holdfast.Client(), queue.Queue()
-        with client.lock({key!r}):
-            job = {library}.spawn(lambda: results.put(client.try_acquire({key!r})))
-            job.gr_context = greenlet.getcurrent().gr_context
-            assert results.get(timeout=20) is None
-            assert client.try_acquire({key!r})
         """,
     )
 
@@ -296,19 +288,20 @@ def test_a_lock_from_before_the_patch_is_reentered(key, library, spawned):
     """)
 
 
-def test_a_task_reenters_its_lock_in_a_greenlet_that_it_calls(key):
-    """SQLAlchemy's `run_sync` calls its function in this way."""
+@pytest.mark.parametrize("library", PATCHES)
+def test_a_greenlet_that_bridges_a_nested_call_reenters(key, library):
+    """SQLAlchemy and greenback call their functions in this way."""
     python(
-        PATCHES["gevent"],
+        PATCHES[library],
         f"""
-        import asyncio, greenlet, holdfast
+        import greenlet, holdfast
         client = holdfast.Client()
-        async def main():
-            with client.lock({key!r}):
-                bridge = greenlet.greenlet(client.try_acquire)
-                bridge.gr_context = greenlet.getcurrent().gr_context
-                assert bridge.switch({key!r})
-        asyncio.run(main())
+        def nested(lock):
+            with lock:
+                return client.try_acquire({key!r})
+        lock, bridge = client.acquire({key!r}), greenlet.greenlet(nested)
+        bridge.gr_context = greenlet.getcurrent().gr_context
+        assert bridge.switch(lock)
         """,
     )
 

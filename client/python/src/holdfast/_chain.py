@@ -15,17 +15,12 @@ _probe = contextvars.ContextVar[None]("holdfast.probe")
 _MAX_INHERITED = 15
 
 
-def _current_task() -> object:
-    loop = asyncio._get_running_loop()
-    return asyncio.current_task(loop) if loop else None
-
-
 def current_holder() -> object:
     """The task, or else the job of a `ThreadPoolExecutor`, or else the thread.
 
     A strong reference would keep a task's or job's result alive, whose finalizer may be what releases the lock.
     """
-    if task := _current_task():
+    if (loop := asyncio._get_running_loop()) and (task := asyncio.current_task(loop)):
         return weakref.ref(task)
     # Unlike asyncio.to_thread and anyio, this pool runs all jobs of a thread in one context.
     if pool := sys.modules.get("concurrent.futures.thread"):
@@ -36,19 +31,6 @@ def current_holder() -> object:
                 return weakref.ref(frame.f_locals.get("self") or pool)
             frame = frame.f_back
     return _host.thread_id()
-
-
-def _chain_holder() -> object:
-    """`current_holder`, and the greenlet under gevent or eventlet. It is the same before and after they patch.
-
-    A task is one holder in all its greenlets, because SQLAlchemy runs a task's nested calls in one.
-    """
-    getcurrent = getattr(sys.modules.get("greenlet"), "getcurrent", None)
-    if getcurrent and ("gevent" in sys.modules or "eventlet" in sys.modules) and not _current_task():
-        current = getcurrent()
-        if current.parent is not None:
-            return current_holder(), weakref.ref(current)
-    return current_holder()
 
 
 def start_afresh() -> None:
@@ -88,7 +70,7 @@ class Chain:
 
     @classmethod
     def current(cls) -> Chain:
-        holder = _chain_holder()
+        holder = current_holder()
         live = [chain for reference in _chains.get() if (chain := reference())]
         for chain in live:
             if chain._holder == holder and chain._in_own_context():
@@ -98,8 +80,12 @@ class Chain:
         return chain
 
     def runs_here(self) -> bool:
-        """Whether the caller is the chain's thread, task or greenlet, in whatever context."""
-        return self._holder == _chain_holder()
+        """Whether the caller is the chain's thread or task, in whatever context.
+
+        Green threads share a native one, so there the context counts. A greenlet that only bridges a nested call, as
+        SQLAlchemy's does, has its caller's context.
+        """
+        return self._holder == current_holder() and (_host.green_thread() is None or self._in_own_context())
 
     def _in_own_context(self) -> bool:
         """A copy of a context has the same values, but only the original accepts its tokens, each once."""
