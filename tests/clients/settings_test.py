@@ -10,6 +10,7 @@ from drivers import Client
 from framework.access import PolicyFile, by_token, rule, token_of
 from framework.certificates import Authority
 from framework.daemon import Daemon
+from framework.ports import has_ipv6
 from framework.waiting import TIMEOUT, stays, until
 
 
@@ -24,6 +25,25 @@ def test_a_tls_name_may_end_with_a_dot(connect, stack, folder):
     cert, key = authority.issue("daemon", "DNS:locks.test")
     daemon = stack.enter_context(Daemon(f"memory:{folder}/state", f"--tls-cert={cert}", f"--tls-key={key}", ready=False))
     assert connect(daemon.address, tls_ca=authority.file, tls_server_name="locks.test.").error("acquire", "k") is None
+
+
+@pytest.mark.windows
+@pytest.mark.parametrize("host", ["127.0.0.1", "[::1]"])
+def test_a_certificate_may_name_only_an_ip_address(connect, stack, folder, host):
+    if host == "[::1]" and not has_ipv6():
+        pytest.skip("no IPv6")
+    authority, ip = Authority(folder), host.strip("[]")
+
+    def serve(name, certified):
+        cert, key = authority.issue(name, f"IP:{certified}")
+        options = (f"memory:{folder}/{name}", f"--tls-cert={cert}", f"--tls-key={key}")
+        return stack.enter_context(Daemon(*options, listen=f"{host}:0", ready=False)).address
+
+    own, other = serve("own", ip), serve("other", "127.0.0.2")
+    assert connect(own, tls_ca=authority.file).error("acquire", "k") is None
+    assert connect(other, tls_ca=authority.file, tls_server_name="127.0.0.2").error("acquire", "k") is None
+    assert connect(other, tls_ca=authority.file, connect_timeout_ms=500).error("acquire", "j") == "unavailable"
+    assert connect(own, tls_ca=authority.file, tls_server_name="127.0.0.2", connect_timeout_ms=500).error("acquire", "j") == "unavailable"
 
 
 def test_a_leader_loop_and_its_term_outlast_an_empty_token_file(connect, stack, folder):

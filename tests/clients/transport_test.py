@@ -14,7 +14,7 @@ from holdfast.v1 import requests_pb2
 from drivers import Client, Driver
 from fake_daemon import NO_STORE, error
 from framework.certificates import Authority
-from framework.ports import free_ports
+from framework.ports import free_ports, has_ipv6
 from framework.relay import Relay
 from framework.waiting import TIMEOUT, boot_now, until
 
@@ -74,9 +74,7 @@ def test_each_ip_address_of_a_name_is_a_candidate_and_no_proxy_is_used(driver, s
 
 @pytest.mark.rows("Address")
 def test_an_ipv6_address(connect, fake):
-    try:
-        socket.create_server(("::1", 0), family=socket.AF_INET6).close()
-    except OSError:
+    if not has_ipv6():
         pytest.skip("no IPv6")
     assert connect(fake("[::1]:0").address).call("acquire", "k")["tokens"] == [1]
 

@@ -20,3 +20,11 @@ def free_ports(count: int) -> list[int]:
     while len(_reserved) > max(count, _MAX_RESERVED):
         _reserved.pop(0).close()
     return [one.getsockname()[1] for one in sockets]
+
+
+def has_ipv6() -> bool:
+    try:
+        socket.create_server(("::1", 0), family=socket.AF_INET6).close()
+    except OSError:
+        return False
+    return True

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 import {readFileSync} from 'node:fs';
-import type {Socket} from 'node:net';
+import {isIP, type Socket} from 'node:net';
 import {hostname} from 'node:os';
+import type {ConnectionOptions} from 'node:tls';
 import * as grpc from '@grpc/grpc-js';
 import {checkNumber, checkOptions, expect, TLS_OPTIONS} from './arguments';
 import {Candidates} from './candidates';
@@ -260,10 +261,22 @@ function credentials(tls?: TlsOptions): grpc.ChannelCredentials {
   if (!tls) return grpc.credentials.createInsecure();
   const read = (path?: string): Buffer | null => (path ? readFileSync(path) : null);
   try {
-    return grpc.credentials.createSsl(read(tls.ca), read(tls.key), read(tls.cert));
+    return withoutIpAsServerName(grpc.credentials.createSsl(read(tls.ca), read(tls.key), read(tls.cert)));
   } catch (error) {
     throw new InvalidArgumentError(`invalid TLS configuration: ${(error as Error).message}`);
   }
+}
+
+/** grpc-js sends an IP address as the server name (SNI), which Node refuses. The certificate is still checked against that address. */
+function withoutIpAsServerName(channel: grpc.ChannelCredentials): grpc.ChannelCredentials {
+  const create = channel._createSecureConnector.bind(channel);
+  channel._createSecureConnector = (...parameters) => {
+    const connector = create(...parameters);
+    const {connectionOptions: options} = connector as {connectionOptions?: ConnectionOptions};
+    if (options?.servername && isIP(options.servername)) delete options.servername;
+    return connector;
+  };
+  return channel;
 }
 
 /** The credentials' connector is the only place where grpc-js exposes a channel's sockets. */
