@@ -40,7 +40,8 @@ def test_jobs_of_one_pool_thread_exclude_each_other_but_can_nest(client, key):
     assert is_free(key)
 
 
-def test_a_lock_that_another_thread_has_taken_over_is_not_reentered(client, key):
+@pytest.mark.parametrize("entered_before", [False, True])
+def test_a_lock_that_another_thread_has_taken_over_is_not_reentered(client, key, entered_before):
     entered, done = threading.Event(), threading.Event()
 
     def export(lock):
@@ -49,7 +50,12 @@ def test_a_lock_that_another_thread_has_taken_over_is_not_reentered(client, key)
             done.wait(20)
 
     with client.lock(key + "outer"):  # its owner holds the key too
-        thread = threading.Thread(target=export, args=[client.acquire(key)])
+        lock = client.acquire(key)
+        if entered_before:
+            with contextlib.ExitStack() as stack:
+                stack.enter_context(lock)
+                stack.pop_all()
+        thread = threading.Thread(target=export, args=[lock])
         thread.start()
         assert entered.wait(20)
         assert client.try_acquire(key) is None

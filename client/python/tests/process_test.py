@@ -288,6 +288,19 @@ def test_a_lock_from_before_the_patch_is_reentered(key, library, spawned):
     """)
 
 
+@pytest.mark.parametrize("library", PATCHES)
+def test_a_greenlet_that_enters_its_own_lock_in_another_context_takes_nothing_over(key, library):
+    python(
+        PATCHES[library],
+        f"""
+        import contextvars, holdfast
+        client, context = holdfast.Client(), contextvars.copy_context()
+        with context.run(client.acquire, {key!r}):
+            assert context.run(client.try_acquire, {key!r})
+        """,
+    )
+
+
 def test_a_greenlet_that_bridges_a_nested_call_reenters(key):
     """SQLAlchemy and greenback call their functions in this way. Under eventlet, one that waits never returns."""
     python(

@@ -66,6 +66,7 @@ class Chain:
 
     def __init__(self, holder: object) -> None:
         self._holder = holder
+        self._green_thread = _host.green_thread()
         self._token = _probe.set(None)
 
     @classmethod
@@ -80,12 +81,13 @@ class Chain:
         return chain
 
     def runs_here(self) -> bool:
-        """Whether the caller is the chain's thread or task, in whatever context.
+        """Whether the caller is the chain's thread, task or green thread, in whatever context.
 
-        Green threads share a native one, so there the context counts. A greenlet that only bridges a nested call, as
-        SQLAlchemy's does, has its caller's context.
+        Another greenlet counts if it has the chain's context: it only bridges a nested call, as SQLAlchemy's does.
         """
-        return self._holder == current_holder() and (_host.green_thread() is None or self._in_own_context())
+        if self._holder != current_holder():
+            return False
+        return _host.green_thread() in (None, self._green_thread) or self._in_own_context()
 
     def _in_own_context(self) -> bool:
         """A copy of a context has the same values, but only the original accepts its tokens, each once."""

@@ -135,8 +135,7 @@ class Handle:
     def _begin_block(self) -> None:
         """From here on, closing the client keeps the key."""
         claim = self._claim
-        chain = None if claim.scoped else claim.chain
-        claim.scoped = True
+        chain, claim.scoped = claim.chain, True
         self.check()
         if chain and not chain.runs_here():
             self._post(claim.leave_chain)  # this thread or task has taken the lock over
