@@ -391,7 +391,7 @@ def check_with_password_file(server, folder, socket_folder, text, mode=0o600):
     passfile = pathlib.Path(folder, "pgpass")
     passfile.write_text(text)
     passfile.chmod(mode)
-    mounted = ["unshare", "--map-root-user", "--mount", "sh", "-c", 'mount --bind /tmp "$0" && exec "$@"', socket_folder]
+    mounted = ["unshare", "--map-root-user", "--mount", "sh", "-c", 'mount --rbind /tmp "$0" && exec "$@"', socket_folder]
     return subprocess.run([*(mounted if socket_folder == "/var/run/postgresql" else []), f"{BIN}/holdfastd", "--check-store", "--startup-wait=2s",
                            f"--store=postgresql://locks@:{server.port}/postgres?host={socket_folder}"],
                           env={**os.environ, "PGPASSFILE": str(passfile)}, capture_output=True, text=True, check=False, timeout=60)
