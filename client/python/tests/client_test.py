@@ -2,6 +2,7 @@
 """What is specific to Python, against the daemon in HOLDFAST_ADDRESS."""
 
 import asyncio
+import contextlib
 import pickle
 import signal
 import subprocess
@@ -189,6 +190,21 @@ def test_a_loss_cancels_an_async_block(key, lost):
             with pytest.raises(TimeoutError):
                 async with client.lock([key + "outer", key + "inner"], wait=20), asyncio.timeout(0):
                     await asyncio.sleep(20)
+
+    asyncio.run(main())
+
+
+def test_a_loss_is_raised_in_a_task_that_took_over_an_entered_lock(key):
+    async def work(lock):
+        async with lock:
+            force(key)
+            await asyncio.sleep(20)
+
+    async def main():
+        async with holdfast.aio.Client() as client:
+            lock = await contextlib.AsyncExitStack().enter_async_context(client.lock(key))
+            with pytest.raises(holdfast.LockLostError):
+                await asyncio.create_task(work(lock))
 
     asyncio.run(main())
 

@@ -109,7 +109,7 @@ class Lock(Handle):
         return event
 
     def _cancel_body(self) -> None:
-        if self._task and not self._claim.released:
+        if self._task and not self._cancelled and not self._claim.released:  # each entry has a listener
             self._cancelled = self._task.cancel()
 
     def _begin_block(self) -> None:
