@@ -151,6 +151,21 @@ def test_a_block_or_release_keeps_the_lock_until_the_commit_but_reports_a_loss(k
     assert run(key, source).stdout == ""
 
 
+def test_a_block_in_another_thread_leaves_the_lock_with_its_transaction(key):
+    source = """
+        from concurrent.futures import ThreadPoolExecutor
+
+        def write(lock):
+            with lock:
+                pass
+        with transaction.atomic(), ThreadPoolExecutor() as pool:
+            pool.submit(write, lock_for_transaction(client, key)).result()
+            with client.lock(key, wait=0):
+                pass
+    """
+    run(key, source)
+
+
 def test_a_failing_commit_callback_does_not_keep_the_lock(key):
     source = """
         try:

@@ -137,7 +137,7 @@ class Handle:
         claim = self._claim
         chain, claim.scoped = claim.chain, True
         self.check()
-        if chain and not chain.runs_here():
+        if chain and not self._transactional and not chain.runs_here():
             self._post(claim.leave_chain)  # this thread or task has taken the lock over
 
     def _listen(self, listener: Callable[[], object]) -> None:
