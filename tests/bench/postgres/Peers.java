@@ -107,7 +107,7 @@ public final class Peers {
 
   /** One durable update of a row, after the same pause as a handoff. */
   private long commit() throws Exception {
-    Thread.sleep(20);
+    Thread.sleep(60);
     long began = System.nanoTime();
     update("UPDATE leases SET until = now() WHERE name = 'commit'");
     return System.nanoTime() - began;
@@ -121,7 +121,7 @@ public final class Peers {
         return System.nanoTime();
       }
     });
-    Thread.sleep(20);
+    Thread.sleep(60);
     long began = System.nanoTime();
     held.close();
     return granted.get() - began;
