@@ -99,8 +99,9 @@ std::string TextOf(const ForceReleaseOptions& options, const v1::ForceReleaseRes
   }
   if (IsKeptBack(answer)) {
     return absl::StrCat(
-        key, " has no holder, but a minimum hold or release delay keeps it locked for another ",
-        Text(answer.free_within()), "; use --immediate to free it now\n");
+        key, " has no holder, but stays locked for another ", Text(answer.free_within()),
+        ", by a minimum hold, a release delay or a reservation for the next waiter.\n"
+        "Use --immediate to free it now. That also ends any lock that was granted meanwhile.\n");
   }
   if (answer.ended() == 0) {
     const bool frees = options.immediate && options.hold_id.empty();

@@ -152,18 +152,26 @@ def test_another_programs_lock(pair, redis_server):
 
 def test_a_key_that_is_reserved_for_a_waiter(pair):
     with UnaryClient(pair.operators.address) as operator:
-        def is_reserved():
+        def while_reserved(view):  # a reservation is too short for several views
             grant = operator.acquire("k", wait=TIMEOUT)
             waiter = pair.client.begin_acquire("k", wait=TIMEOUT, ordering=types_pb2.ORDERING_FIFO)
             operator.wait_queue("k", 1)
             pair.users.program.stop()
             operator.release(grant)
-            blockers = operator.inspect("k").blockers  # the reservation is too short for the other views
+            seen = view()
             pair.users.program.go_on()
             pair.client.release(waiter.result(TIMEOUT).grant)
-            return [one.message for one in blockers if one.kind == requests_pb2.BLOCKER_KIND_RESERVED]
+            return seen
 
-        assert until(is_reserved, TIMEOUT, "a reservation is seen")[0].startswith("reserved for the next waiter for at most")
+        def blockers():
+            return [one.message for one in operator.inspect("k").blockers if one.kind == requests_pb2.BLOCKER_KIND_RESERVED]
+
+        def refusal():
+            run = holdfast(pair.operators.address, "force-release", "k")
+            return run.returncode == 124 and run.stdout
+
+        assert until(lambda: while_reserved(blockers), TIMEOUT, "a reservation is seen")[0].startswith("reserved for the next waiter for at most")
+        assert "a reservation for the next waiter" in until(lambda: while_reserved(refusal), TIMEOUT, "force-release meets a reservation")
 
 
 def test_a_grace_period_with_only_a_waiter(stack, redis_server):
