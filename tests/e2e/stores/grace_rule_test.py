@@ -82,3 +82,12 @@ def test_a_new_daemon_counts_from_the_restart_only_on_a_server_that_was_alone(fo
     with Daemon(f"redis://127.0.0.1:{server.port}", "--max-lease=2s") as daemon:
         reason = "restarted over --max-lease ago; grace for 0" if past == "alone" else "; grace for 2s"
         assert reason in daemon.log.wait_for("incarnation")
+
+
+def test_a_running_daemon_names_a_restart_as_a_cause(folder):
+    with RedisNode(folder, "--dir", folder, "--dbfilename", "kept.rdb") as server:
+        server.start()
+        with Daemon(f"redis://127.0.0.1:{server.port}", "--no-grace") as daemon:
+            server.save()
+            server.restart()
+            assert "it has restarted" in daemon.log.wait_for("the primary has changed")

@@ -87,7 +87,9 @@ local function doubt_of_daemons()
   if type(replication) ~= 'string' or type(server) ~= 'string' then return 'it does not report its replication history' end
   local previous = string.match(replication, 'master_replid2:(%x+)')
   local uptime = string.match(server, 'uptime_in_seconds:(%d+)')
-  if not (previous and uptime) or listed_by ~= previous then return 'it was not a replica of the previous primary' end
+  if not (previous and uptime) or listed_by ~= previous then
+    return 'it has restarted or was not a replica of the previous primary'
+  end
   if listed_itself + span <= now then return 'it was not recently listed as a replica' end
   if now - uptime * 1000 + 1000 + CLOCK_SKEW >= listed_itself then return 'it has just restarted' end
 end
