@@ -92,6 +92,13 @@ class Server {
     client_.AskAll(ops);
   }
 
+  // A grant's token decides whether it prunes the ledger. Tokens that are ahead of the clock rise
+  // by one, so every run prunes equally often.
+  void MoveTokensAhead() {
+    const int64_t one_day = limits::kTokensPerMilli * absl::ToInt64Milliseconds(absl::Hours(24));
+    server_->Run({"HINCRBY", "holdfast:#state", "token", absl::StrCat(one_day)});
+  }
+
   // Since it was last asked.
   int64_t Instructions() {
     server_->Run({"LASTSAVE"});
@@ -138,6 +145,7 @@ void CountPairs(Server& server, Rows& rows) {
   const auto give = [&](int n) { server.Ask(Return(Attempt(absl::StrCat("k", n), n))); };
   take(0);
   give(0);
+  server.MoveTokensAhead();
   rows.Count("acquire of a free key", take);
   rows.Count("its release", give);
   const auto name = [](int n, int i) { return absl::StrCat("k", n, "-", i); };
