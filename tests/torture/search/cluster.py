@@ -219,6 +219,9 @@ class Cluster(RedisTopology):
         self.moved_tags.update(tag for tag, its_slot in zip(TAGS, self._slots, strict=True) if its_slot == slot)
 
     def _open(self, slot, source, target):
+        # A node ignores gossip about a slot that it imports. Without an owner it refuses the keys, even from redis-cli --cluster fix.
+        if not self.timeline.run(2, until=lambda: any(a <= slot <= b for a, b, *_ in target.try_call("CLUSTER", "SLOTS") or [])):
+            raise NotApplicable
         self._note_move(slot)
         target.call("CLUSTER", "SETSLOT", slot, "IMPORTING", self._ids[source.port])
         source.call("CLUSTER", "SETSLOT", slot, "MIGRATING", self._ids[target.port])
