@@ -26,7 +26,8 @@ endif()
 function(e2e_test name markers)
   cmake_parse_arguments(ARG "SERIAL" "" "PYTEST" ${ARGN})
   add_test(NAME ${name}
-    COMMAND ${HOLDFAST_PYTHON} -m pytest -q --maxfail=20 --durations=10 ${CMAKE_CURRENT_SOURCE_DIR} -m ${markers} ${ARG_PYTEST})
+    COMMAND ${HOLDFAST_PYTHON} -m pytest -q --maxfail=20 --durations=10 -o faulthandler_timeout=600
+            ${CMAKE_CURRENT_SOURCE_DIR} -m ${markers} ${ARG_PYTEST})
   # Every worker collects all cases, which takes four times as long without cached bytecode.
   holdfast_test_properties(${name} ${ARG_UNPARSED_ARGUMENTS} LABEL e2e TIMEOUT 3600
     ENVIRONMENT PYTHONPATH=${python_stubs} PYTHONDONTWRITEBYTECODE=)

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """A pytest plugin that keeps the report of a failure short, and writes the rest and the programs' output to files."""
 
+import faulthandler
+import os
 import pathlib
 import shlex
 import tempfile
@@ -11,11 +13,21 @@ from framework.process import Program
 
 _LINES_SHOWN = 30
 _COLUMNS_SHOWN = 300
+_UNCAPTURED_STDERR = pytest.StashKey[int]()
 
 
 def pytest_configure(config):
     if config.option.tbstyle == "auto":
         config.option.tbstyle = "short"
+    if _hang_timeout(config):
+        config.stash[_UNCAPTURED_STDERR] = os.dup(2)
+        config.option.maxworkerrestart = "0"  # a new worker would begin the same case again
+
+
+def pytest_exception_interact(node: pytest.Item | pytest.Collector) -> None:
+    """At a failure pytest cancels its timeout, but the teardown can still hang."""
+    if isinstance(node, pytest.Item) and (seconds := _hang_timeout(node.config)):
+        faulthandler.dump_traceback_later(seconds, file=node.config.stash[_UNCAPTURED_STDERR], exit=True)
 
 
 def pytest_runtest_logstart():
@@ -39,6 +51,10 @@ def pytest_runtest_makereport(item):
         entry.lines = _abridged(entry.lines)
     report.sections = [(title, "\n".join(_abridged(text.splitlines()))) for title, text in report.sections]
     report.sections.append(("Logs", f"The whole failure and the programs' output are in {folder}"))
+
+
+def _hang_timeout(config: pytest.Config) -> float:
+    return float(config.getini("faulthandler_timeout"))
 
 
 def _name_of(program):

@@ -42,5 +42,8 @@ holdfast_test_properties(engine_parts LABEL unit)
 add_test(NAME hardening COMMAND ${HOLDFAST_PYTHON} -B -m pytest -q ${CMAKE_CURRENT_SOURCE_DIR}/hardening_test.py)
 holdfast_test_properties(hardening LABEL unit)
 
+add_test(NAME hang COMMAND ${HOLDFAST_PYTHON} -B -m pytest -q ${CMAKE_CURRENT_SOURCE_DIR}/hang_test.py)
+holdfast_test_properties(hang EXTENDED LABEL unit)
+
 add_test(NAME ecosystems COMMAND ${HOLDFAST_PYTHON} -B -m pytest -q ${CMAKE_CURRENT_SOURCE_DIR}/ecosystems_test.py)
 holdfast_test_properties(ecosystems EXTENDED LABEL unit)
