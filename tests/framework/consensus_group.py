@@ -15,7 +15,7 @@ from framework.zones import Zones
 
 
 class ConsensusGroup:
-    """A member is named by its client port. Member number N is in zone N. Subclasses provide `scheme`, records(), _start() and _serves()."""
+    """A member is named by its client port. Member number N is in zone N. Subclasses provide `scheme`, leader(), records(), _start() and _serves()."""
 
     def __init__(self, folder: str, members: int, peer_ports: int, zones: Zones) -> None:
         self._folder = folder
@@ -81,6 +81,10 @@ class ConsensusGroup:
         page = (ROOT / f"docs/stores/{self.scheme}.md").read_text()
         (found,) = (block for block in re.findall(r"```\w+\n(.*?)\n```", page, re.DOTALL) if words in block)
         return found
+
+    def wait_leader(self) -> int:
+        """leader() gives None during an election, and also if a busy leader responds late."""
+        return until(self.leader, TIMEOUT, "there is a leader")
 
     def wait_whole(self) -> None:
         try:

@@ -35,7 +35,7 @@ class EtcdGroup(ConsensusGroup):
 
     def records(self):
         """What is there for locks. A list of keys."""
-        found = self._ask(self.leader(), "kv/range", {"key": _text(b"holdfast/"), "range_end": _text(b"holdfast0"), "keys_only": True})
+        found = self._ask(self.wait_leader(), "kv/range", {"key": _text(b"holdfast/"), "range_end": _text(b"holdfast0"), "keys_only": True})
         keys = [base64.b64decode(kv["key"]).decode() for kv in found.get("kvs", [])]
         return [key for key in keys if "!" not in key]
 
@@ -47,17 +47,17 @@ class EtcdGroup(ConsensusGroup):
 
     def put(self, values):
         for key, value in values.items():
-            self._ask(self.leader(), "kv/put", {"key": _text(key.encode()), "value": _text(value)})
+            self._ask(self.wait_leader(), "kv/put", {"key": _text(key.encode()), "value": _text(value)})
 
     def delete_records(self):
         for key in self.records():
-            self._ask(self.leader(), "kv/deleterange", {"key": _text(key.encode())})
+            self._ask(self.wait_leader(), "kv/deleterange", {"key": _text(key.encode())})
 
     def revoke_leases(self):
         """All of them. What was attached to them is gone. Returns how many."""
-        leases = self._ask(self.leader(), "lease/leases", {}).get("leases", [])
+        leases = self._ask(self.wait_leader(), "lease/leases", {}).get("leases", [])
         for lease in leases:
-            self._ask(self.leader(), "lease/revoke", {"ID": lease["ID"]})
+            self._ask(self.wait_leader(), "lease/revoke", {"ID": lease["ID"]})
         return len(leases)
 
     def run(self, script: str, **variables: str) -> str:

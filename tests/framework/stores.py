@@ -302,7 +302,7 @@ class _Consensus(SharedStore):
     def __init__(self, stack: ExitStack, folder: str, setup: Setup) -> None:
         members, timers = 3 if setup.redundant or setup.production else 1, self.DEFAULT_TIMERS if setup.production else {}
         self._group = group = stack.enter_context(self.GROUP(folder, members, zones=setup.zones, **timers))
-        leader = until(group.leader, TIMEOUT, "there is a leader")
+        leader = group.wait_leader()
         self._members = sorted(group.members, key=lambda port: port == leader)
         self.url = f"{group.scheme}://{','.join(f'127.0.0.1:{port}' for port in self._members)}/holdfast"
 
@@ -316,8 +316,8 @@ class _Consensus(SharedStore):
         self._group.recreate()
 
     def fail_over(self) -> None:
-        self._group.kill(until(self._group.leader, TIMEOUT, "there is a leader"))
-        until(self._group.leader, TIMEOUT, "there is a new leader")
+        self._group.kill(self._group.wait_leader())
+        self._group.wait_leader()
 
     def reload(self) -> None:
         self._group.kill(self._members[0])

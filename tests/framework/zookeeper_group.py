@@ -44,7 +44,7 @@ class ZooKeeperGroup(ConsensusGroup):
             return (parent.cversion + parent.numChildren) // 2
 
     def metric(self, name):
-        return int(re.search(rf"^zk_{name}\s+(\d+)", self._say(self.leader(), b"mntr"), re.M)[1])
+        return int(re.search(rf"^zk_{name}\s+(\d+)", self._say(self.wait_leader(), b"mntr"), re.M)[1])
 
     def wait_for_change(self, path, within):
         with self._client() as client:
@@ -80,7 +80,7 @@ class ZooKeeperGroup(ConsensusGroup):
     def run(self, commands: str) -> None:
         """Runs them in ZooKeeper's shell."""
         subprocess.run(["java", "-XX:TieredStopAtLevel=1", "-cp", f"{_JARS}:/usr/share/java/commons-cli.jar", "org.apache.zookeeper.ZooKeeperMain",
-                        "-server", f"127.0.0.1:{self.leader()}"], input=f"{commands}\nquit\n", text=True, check=True, timeout=120)
+                        "-server", f"127.0.0.1:{self.wait_leader()}"], input=f"{commands}\nquit\n", text=True, check=True, timeout=120)
 
     def require_login(self) -> str:
         """Makes everything but the root path read-only. Returns the URL for the documented user."""
@@ -89,7 +89,7 @@ class ZooKeeperGroup(ConsensusGroup):
 
     @contextlib.contextmanager
     def _client(self):
-        client = KazooClient(f"127.0.0.1:{self.leader()}")
+        client = KazooClient(f"127.0.0.1:{self.wait_leader()}")
         client.start(15)
         try:
             yield client

@@ -65,7 +65,7 @@ class LeaderDeaths:
     meanwhile, and back."""
 
     def __call__(self, group, side, number):
-        leader = group.leader()
+        leader = group.wait_leader()
         side.jump_clock((1 + number % 3) * HOUR)
         kills = number % 3 != 2
         if kills:

@@ -146,7 +146,7 @@ def test_a_redis_lock_waits_for_holdfast(request, server, client, name, mode):
 
 def test_the_zookeeper_recipe_is_independent(folder):
     with ZooKeeperGroup(folder) as group, Daemon(group.url) as daemon, UnaryClient(daemon.address) as client:
-        with contextlib.closing(KazooClient(f"127.0.0.1:{group.leader()}")) as kazoo:
+        with contextlib.closing(KazooClient(f"127.0.0.1:{group.wait_leader()}")) as kazoo:
             kazoo.start(15)
             assert kazoo.Lock("/holdfast/theirs").acquire(blocking=False)
             client.acquire("ours")
@@ -157,7 +157,7 @@ def test_the_zookeeper_recipe_is_independent(folder):
 
 def test_etcdctl_lock_is_independent(folder):
     with EtcdGroup(folder) as group, Daemon(group.url) as daemon, UnaryClient(daemon.address) as client:
-        lock = ["etcdctl", f"--endpoints=127.0.0.1:{group.leader()}", "lock"]
+        lock = ["etcdctl", f"--endpoints=127.0.0.1:{group.wait_leader()}", "lock"]
         with Program([*lock, "holdfast/default/theirs"]) as holder:
             holder.out.wait_for("holdfast/default/theirs/", 15)
             client.acquire("ours", lease=60)

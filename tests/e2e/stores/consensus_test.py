@@ -58,7 +58,7 @@ def test_the_death_of_the_leader_costs_nobody_his_keys(group):
         workers = Workers(daemon.address)
         try:
             until(lambda: workers.witness.grants > 20, TIMEOUT, "the workers work")
-            leader = group.leader()
+            leader = group.wait_leader()
             group.kill(leader)
             killed = boot_now()
             until(lambda: len(workers.grants_after(killed)) > 10, ELECTION, "grants go on")
