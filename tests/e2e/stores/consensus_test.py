@@ -84,8 +84,7 @@ def test_without_a_majority_it_says_so_and_recovers(group, daemon, client):
         group.start(member)
     group.wait_whole()
     daemon.wait_serving(30)
-    # With so short a lease, a member that has just started can miss the response timeout.
-    until(lambda: client.is_granted("after the outage"), TIMEOUT, "it grants again")
+    client.release(client.acquire("k"))
 
 
 def test_a_daemon_ends_while_no_server_answers(group):
